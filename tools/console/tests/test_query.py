@@ -65,7 +65,7 @@ def test_relationships_are_drawn_with_their_ends_and_listed(page, node):
     page.open(node, "query", space="team", q="MATCH (a)-[r:WROTE]->() RETURN a, r")
     assert sorted(page.drawn()["texts"]) == ["Ann", "WROTE", "main.py"]
     page.click("Table")
-    assert page.texts("td") == ['annPerson{age: 41, name: "Ann"}', "[:WROTE]"]
+    assert page.texts("td") == ['annPerson{_id: "ann", age: 41, name: "Ann"}', "[:WROTE]"]
 
 
 def test_the_plan_is_that_of_the_node(page, node):

@@ -84,7 +84,7 @@ def test_the_overview_counts_a_space_a_branch_and_the_past(page, node):
     page.open(node, "overview", space="team")
     page.shows("Person2File1", "[aria-label=Labels]")
     assert page.texts("[aria-label=Relations] li") == ["REVIEWED2", "WROTE1"]
-    assert page.texts("[aria-label=Properties] li") == ["name3", "age1"]
+    assert page.texts("[aria-label=Properties] li") == ["_id3", "name3", "age1"]
     assert page.texts(".tiles dd")[:4] == ["3", "3", "2", "2"]
     size = sum(it["bytes"] for it in call(node, "Usage/GetUsage", space="team")["parts"])
     assert page.texts(".tiles dd")[4] == f"{size / 1024:.3g} KiB"

@@ -157,7 +157,7 @@ export async function values_pass_through_a_node_unchanged(setting: Setting) {
   const values = [null, ...storable, ...maps];
   same(await one(space, "RETURN $values AS x", { values }), values);
   const properties = Object.fromEntries(storable.map((it, index) => [`p${index}`, it]));
-  await space.query("CREATE (n {_id: 'a'}) SET n += $properties", { properties });
+  await space.query("CREATE (n {_id: 'a'}) SET n = $properties", { properties });
   same(((await one(space, "MATCH (x) RETURN x")) as GraphNode).properties, properties);
 
   same(await one(space, "RETURN [$a / 2, $b / 2] AS x", { a: 3, b: new Float(3) }), [1, 1.5]);
@@ -215,9 +215,9 @@ export async function a_result_has_nodes_relationships_and_paths(setting: Settin
   );
   same([columns, changes.nodes_created], [["p", "a", "r", "n"], 2]);
   const [{ p, a, r, n }] = rows;
-  same(a, new GraphNode("ann", n, ["Person"], { born: new TemporalValue("date", "1990-01-02") }, "hi"));
+  same(a, new GraphNode("ann", n, ["Person"], { _id: "ann", born: new TemporalValue("date", "1990-01-02") }, "hi"));
   same(r, new Relationship(r.id, r.number, "KNOWS", "ann", "bob", { since: 3 }));
-  same(p, new GraphPath([a, new GraphNode("bob", p.nodes[1].number, [], {}, "")], [r]));
+  same(p, new GraphPath([a, new GraphNode("bob", p.nodes[1].number, [], { _id: "bob" }, "")], [r]));
   same(await one(space, "MATCH (m) WHERE id(m) = $n RETURN elementId(m) AS x", { n }), "ann");
   holds((await space.query("EXPLAIN MATCH (n) RETURN n")).plan.length > 0, "there is a plan");
   await refused(space.query("RETURN"), "SYNTAX_ERROR");

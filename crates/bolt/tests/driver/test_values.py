@@ -68,7 +68,8 @@ def test_nodes_relationships_and_paths(session):
 
 def test_a_memory_shows_its_text(session):
     session.run("CREATE ({_id: 'note', _content: 'tea at five'})")
-    assert dict(session.run("MATCH (n) RETURN n").single().value()) == {"_content": "tea at five"}
+    node = session.run("MATCH (n) RETURN n").single().value()
+    assert dict(node) == {"_id": "note", "_content": "tea at five"}
 
 
 def test_a_message_over_a_limit_is_refused_and_the_session_goes_on(session):

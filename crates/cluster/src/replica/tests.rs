@@ -363,6 +363,9 @@ async fn a_destroyed_group_leaves_nothing() {
     node.replicas.destroy(GROUP, Batch::new()).unwrap();
     node.replicas.destroy(GROUP, Batch::new()).unwrap();
     assert_eq!(node.ids(), []);
+    // The note that its files may still hold purged data goes once they are rewritten.
+    let abandoned = node.replicas.abandoned();
+    abandoned.finish(FIRST, &**node.replicas.storage()).unwrap();
     assert_eq!(node.storage.bytes_on_disk(), 0);
     assert!(!Partition::exists(node.storage.view().as_ref(), FIRST).unwrap());
 }

@@ -261,10 +261,21 @@ fn expression() -> impl Strategy<Value = Expression> {
     })
 }
 
+/// Marks the tests under a negation, as the parser does.
+fn marked(expression: Expression, is_negated: bool) -> Expression {
+    let all = |parts: Vec<_>| parts.into_iter().map(|it| marked(it, is_negated)).collect();
+    match expression {
+        Expression::And(parts) => Expression::And(all(parts)),
+        Expression::Or(parts) => Expression::Or(all(parts)),
+        Expression::Not(inner) => Expression::Not(Box::new(marked(*inner, !is_negated))),
+        Expression::Test(test) => Expression::Test(test.under(is_negated)),
+    }
+}
+
 proptest! {
     #[test]
     fn rendered_filters_parse_to_themselves(expression in expression()) {
-        let filter = Filter { expression };
+        let filter = Filter { expression: marked(expression, false) };
         let text = filter.to_string();
         prop_assume!(text.len() <= FILTER_BYTES_MAX);
         prop_assert_eq!(Filter::parse(&text), Ok(filter));

@@ -8,15 +8,12 @@ use async_trait::async_trait;
 use engram_cluster::config::BackupCuts;
 use engram_cluster::control::{ClusterMap, GroupRecord, PartitionRecord, SpaceRecord};
 use engram_cluster::routing::fakes::{self, Follower, Held, NoClocks, NoGroups};
-use engram_cluster::routing::snapshots::SnapshotRequest;
 use engram_cluster::routing::wire::{Named, Protobuf};
 use engram_cluster::routing::{
     ForwardService, Groups, Here, LinkError, ReadAt, ReadError, Remote, Router,
 };
 use engram_core::command::{Expected, Op, Remember};
-use engram_core::device_sync::SyncQuestion;
-use engram_core::types::{ClientId, GroupId, MemoryHash, Sequence, SlotRange, SpaceId, Unit};
-use engram_proto::convert::encode_record;
+use engram_core::types::{ClientId, GroupId, Sequence, SlotRange, SpaceId, Unit};
 use engram_proto::peer;
 use engram_proto::peer::forward_server::Forward as _;
 use engram_proto::peer::read_query::Query;
