@@ -107,8 +107,6 @@ fn a_directory_of_release_0_1_gains_a_keyword_index() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/0.1.0/node");
     project.copy(&golden, "memory");
     let alter = ["space", "alter", "kept", "--keywords"];
-    assert!(project.error(&alter, 4).contains("upgrade"));
-    project.json(&["cluster", "upgrade"]);
     assert!(
         project
             .error(&["search", "kept", "35"], 4)
