@@ -215,7 +215,10 @@ export async function a_result_has_nodes_relationships_and_paths(setting: Settin
   );
   same([columns, changes.nodes_created], [["p", "a", "r", "n"], 2]);
   const [{ p, a, r, n }] = rows;
-  same(a, new GraphNode("ann", n, ["Person"], { _id: "ann", born: new TemporalValue("date", "1990-01-02") }, "hi"));
+  same(
+    a,
+    new GraphNode("ann", n, ["Person"], { _id: "ann", born: new TemporalValue("date", "1990-01-02") }, "hi"),
+  );
   same(r, new Relationship(r.id, r.number, "KNOWS", "ann", "bob", { since: 3 }));
   same(p, new GraphPath([a, new GraphNode("bob", p.nodes[1].number, [], { _id: "bob" }, "")], [r]));
   same(await one(space, "MATCH (m) WHERE id(m) = $n RETURN elementId(m) AS x", { n }), "ann");
