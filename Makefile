@@ -120,7 +120,7 @@ test-answers: build-query-tester ## seeded Cypher queries on several layouts, ag
 	@$(QUERY_TESTER) --queries $(QUERIES) --first $(FIRST) $(ARGS)
 
 test-answers-planted: build-query-tester ## bugs planted in the planner and the executor, each of which those queries must find
-	@bugs=$$(grep -oE '"query-[a-z-]+"' crates/types/src/planted/registry.rs | tr -d '"'); \
+	@bugs=$$(grep -oE '"query-[a-z-]+"' crates/base/types/src/planted/registry.rs | tr -d '"'); \
 	  for bug in $$bugs; do $(QUERY_TESTER) --queries 30000 --plant $$bug; done
 
 .PHONY: test-python python-stubs dist
@@ -139,7 +139,7 @@ LONG := $(CARGO) test --locked --profile simulation --lib
 # One selection of packages, so that two targets share a build.
 LONG_PLANTED := $(LONG) -p engram-simulation -p engram-types --features planted
 test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, spreads whose nodes die, index topology, 100 nodes
-	@ENGRAM_CASES_FACTOR=$${ENGRAM_CASES_FACTOR:-50} $(LONG) -p engram-core --no-default-features -- edges:: spread::tests::push spread::tests::partial
+	@ENGRAM_CASES_FACTOR=$${ENGRAM_CASES_FACTOR:-50} $(LONG) -p engram-core --no-default-features -- edges:: spread::tests::asynchronous spread::tests::partial
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_REPLICA_CASES_FACTOR:-500} $(LONG) -p engram-core --no-default-features -- partition::tests::converge
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_CASES_FACTOR:-50} $(LONG) -p engram-core --no-default-features -- partition::tests::columns
 	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product::
@@ -347,7 +347,7 @@ test-wheels: dist ## `pip install` of the wheels into a clean environment, then 
 test-aarch64: dist ## the aarch64 archive under qemu-user, on a directory that x86-64 wrote
 	@scripts/test-aarch64.sh $(TARGET_DIR)/dist
 
-test-wine: build-tools ## the tests of crates/platform and of the model's download, built for Windows and run under Wine
+test-wine: build-tools ## the tests of crates/base/platform and of the model's download, built for Windows and run under Wine
 	@scripts/test-wine.sh
 
 check-targets: build-tools ## type-check for Windows and macOS (TARGETS=x86_64-pc-windows-msvc)

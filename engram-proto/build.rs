@@ -39,9 +39,57 @@ const FILES: &[&str] = &[
     "engram/peer/v1/raft.proto",
     "engram/peer/v1/spread.proto",
     "engram/peer/v1/tables.proto",
-    "engram/peer/v1/text.proto",
     "engram/peer/v1/volatile.proto",
 ];
+
+/// The messages of `engram.v1` that implement `Serialize`, as `--output json` prints them. A session token is left out,
+/// and an enum is a number, which the command replaces with its own word.
+const SERIALIZED: &str = "\
+    Activated ApiKey BackgroundJob Blocked Branch ConsolidatedGroup ConsolidationReport ConsolidationRules \
+    ConsolidationSchedule ContextPassage ContextResponse CountResponse DescribeHistoryResponse Device DocumentSummary \
+    FindPathResponse GetResponse Hit HopDone HybridScoring ListStatementStatisticsResponse ListTransactionsResponse \
+    MergeConflict MissingActivation Move NearestSeed NeighborhoodMember NeighborhoodResponse NeighborsResponse Node \
+    NodeCompaction Partition PartitionName PartitionProbe PartitionVerification PlanOperator PlannedMove PlannedTransfer \
+    ReachesResponse ReembedResponse Replica ReplicaDigests RunningTransaction ScopeSummary SearchExplanation \
+    SessionSummary SetNodeStateResponse Space SpreadAccounting SpreadResult StatementStatistics StatusResponse \
+    SupersedeResponse Tag VerificationEvent VerifyResponse WalkStep";
+
+/// Attributes of serde, each with the fields of those messages that get it.
+const FIELD_ATTRIBUTES: [(&str, &str); 3] = [
+    (
+        "skip",
+        "Activated.path Activated.path_reversed HopDone.attempt MergeConflict.base_edge MergeConflict.ours_edge \
+         MergeConflict.theirs_edge Node.certificate_expires_millis NodeCompaction.finished ReembedResponse.revision \
+         Replica.verification SearchExplanation.episodes SearchExplanation.support Space.decay Space.restores \
+         SpreadResult.activated SpreadResult.direction",
+    ),
+    (
+        "serialize_with = \"crate::convert::json::null_if_unset\"",
+        "ApiKey.device_rate ApiKey.expires_millis ApiKey.rate ApiKey.revoked_millis ConsolidationSchedule.failure \
+         ConsolidationSchedule.last_run_millis DescribeHistoryResponse.merging_from DescribeHistoryResponse.oldest_millis \
+         Device.filter Device.retired_millis MergeConflict.ours_writer MergeConflict.theirs_writer NodeCompaction.problem \
+         SessionSummary.scope Space.embedder SupersedeResponse.next SupersedeResponse.previous",
+    ),
+    (
+        "serialize_with = \"crate::convert::json::hex\"",
+        "ReplicaDigests.edge_digest ReplicaDigests.log_hash ReplicaDigests.memory_digest ReplicaDigests.topology_digest",
+    ),
+];
+
+fn with_serde(mut builder: tonic_prost_build::Builder) -> tonic_prost_build::Builder {
+    for message in SERIALIZED.split(' ') {
+        let path = format!(".engram.v1.{message}");
+        builder = builder.message_attribute(&path, "#[derive(serde::Serialize)]");
+        builder = builder.field_attribute(format!("{path}.token"), "#[serde(skip)]");
+    }
+    for (attribute, fields) in FIELD_ATTRIBUTES {
+        for field in fields.split(' ') {
+            let path = format!(".engram.v1.{field}");
+            builder = builder.field_attribute(path, format!("#[serde({attribute})]"));
+        }
+    }
+    builder
+}
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");
@@ -54,7 +102,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let families = std::env::var("CARGO_CFG_TARGET_FAMILY").unwrap_or_default();
     let has_grpc = !families.contains("wasm");
     // Maps of log entries are ordered, so that a command has one encoding.
-    tonic_prost_build::configure()
+    with_serde(tonic_prost_build::configure())
         .build_client(has_grpc)
         .build_server(has_grpc)
         .codec_path("crate::rpc::Codec")

@@ -349,7 +349,7 @@ def fill_large(engram: Engram) -> None:
 SAMPLE = "--memories inputs/memories.jsonl --edges inputs/edges.jsonl"
 VECTORS = "--dimension 4 --metric l2 --embedding-model toy@1 --history forever"
 SYNC = "--local device --endpoint $ENDPOINT"
-CODE = "--space code --no-embeddings --no-git --no-cache"
+CODE = "--space code --embedder none --no-git --no-cache"
 
 # A purge makes its partition's group write a Raft snapshot and cut its log.
 BEFORE_SNAPSHOTS = f"""

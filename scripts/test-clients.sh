@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: test-clients.sh ENGRAM_BINARY [--short] [SUITE...] [-- PYTEST_ARGUMENT...]
 # Runs Neo4j's clients against real nodes. Called by `make test-clients`, and with --short by `make test`.
-# Each file crates/bolt/tests/DIRECTORY/requirements[-VERSION].txt is a suite, named DIRECTORY[-VERSION]: the tests of that
+# Each file crates/node/bolt/tests/DIRECTORY/requirements[-VERSION].txt is a suite, named DIRECTORY[-VERSION]: the tests of that
 # directory in an environment of their own. --short runs the tests that are marked `short`, of the suites in `short` below.
 # With TEST_LAYOUT=cluster, the shared databases have four partitions on three nodes.
 set -euo pipefail
@@ -9,7 +9,7 @@ set -euo pipefail
 binary="$(realpath "$1")"
 shift
 root="$(cd "$(dirname "$0")/.." && pwd)"
-cd "$root/crates/bolt/tests"
+cd "$root/crates/node/bolt/tests"
 short=(driver-6)
 
 suites=() selection=()

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Usage: test-wine.sh
-# On x86-64: builds the tests of crates/platform and of the model's download for Windows, with MinGW, and runs them
+# On x86-64: builds the tests of crates/base/platform and of the model's download for Windows, with MinGW, and runs them
 # under Wine. Called by `make test-wine`.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,4 +1,4 @@
-"""Prints crates/embed/src/tests/golden.jsonl: texts with the reference's vectors.
+"""Prints crates/node/embed/src/tests/golden.jsonl: texts with the reference's vectors.
 
 Run it in the environment of `scripts/python-venv.sh benches/embed/requirements.txt bench-embed`.
 """

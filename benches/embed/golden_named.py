@@ -1,4 +1,4 @@
-"""Prints crates/embed/src/tests/published.jsonl, from the models that Engram has downloaded.
+"""Prints crates/node/embed/src/tests/published.jsonl, from the models that Engram has downloaded.
 
 Run it in the environment of `scripts/python-venv.sh benches/embed/requirements.txt bench-embed`.
 """

@@ -69,7 +69,7 @@ class Node:
 
 
 # Without an option that rules it out, a first import of this size bypasses the log.
-WAYS = {"log": ["--on-error", "stop"], "direct": [], "bulk": ["--bulk"]}
+WAYS = {"log": ["--on-error", "stop"], "direct": []}
 NAMES = {way: " ".join(["import", *options]) for way, options in WAYS.items()}
 # Strongest out-edges that a spread follows; 0: all.
 FANS = (0, 16)
@@ -97,8 +97,7 @@ def measure(binaries, way, data, memories, edges, work):
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
         after_import = processor_seconds(node.process.pid)
         peak = status(node.process.pid, "VmHWM")
-        # Edges that are drawn twice are one edge to a bulk load, and two items to an import.
-        assert done["memories"] == memories and (way == "bulk" or done["edges"] == edges), done
+        assert done["memories"] == memories and done["edges"] == edges, done
         with open(data / "edges.jsonl") as file:
             seed = json.loads(file.readline())["from"]
         http = node.addresses["http"]

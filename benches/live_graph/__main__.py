@@ -29,6 +29,8 @@ from . import (
     similarity,
     snb,
     summary,
+    sustained,
+    transactions,
 )
 from .engine import Engine, Server
 from .graph import Graph
@@ -41,8 +43,8 @@ GRAPHS = {
     "power-law": [*power_law.READS, *WRITES],
     "code": [*code_graph.READS, *code_graph.WRITES],
 }
-DEFAULT_PARTS = (*GRAPHS, "clients", "contexts", "similarity", "restart")
-PARTS = (*DEFAULT_PARTS, "large")
+DEFAULT_PARTS = (*GRAPHS, "clients", "sustained", "contexts", "similarity", "restart")
+PARTS = (*DEFAULT_PARTS, "large", "large-transactions")
 STATEMENTS = list(dict.fromkeys(name for names in GRAPHS.values() for name in names))
 
 
@@ -52,10 +54,11 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     add("binary", type=Path)
     add("falkordb", type=Path, help="the directory into which the runner installed it")
-    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} (default: all but large)")
+    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} (default: no large one)")
     add("--nodes", nargs="+", type=int, default=[60_000, 600_000], help="the sizes of each graph")
     add("--vectors", type=int, default=30_000, help="nodes of the parts similarity and restart")
     add("--large-nodes", type=int, default=5_000_000, help="of the part large, with 10 edges each")
+    add("--records", type=int, default=1_000_000, help="of each large transaction")
     add("--memory-limit", type=int, default=2048, help="MiB of the node in the part large")
     add("--statements", nargs="+", choices=STATEMENTS, metavar="NAME", help="only these")
     add("--rounds", type=int, default=7, help="timed calls of each statement on each engine")
@@ -128,14 +131,17 @@ def run(name: str, size: int, options: argparse.Namespace, report: Report) -> su
         return compare.run(trial, options.statements or STATEMENTS)
 
 
-def run_clients(size: int, options: argparse.Namespace, report: Report) -> None:
+def run_servers(part: str, size: int, options: argparse.Namespace, report: Report) -> None:
     with (
         built("power-law", size, options.seed) as graph,
         loaded(graph, options, with_ladybug=False) as engines,
     ):
         trial = Trial(graph, engines, options.rounds, options.limit, report)
         servers = [it for it in engines if isinstance(it, Server)]
-        clients.run(trial, servers, options.operations, options.seed)
+        if part == "clients":
+            clients.run(trial, servers, options.operations, options.seed)
+        else:
+            sustained.run(trial, servers)
 
 
 def run_contexts(size: int, options: argparse.Namespace, report: Report) -> None:
@@ -157,8 +163,8 @@ def main() -> int:
         for size in options.nodes:
             for name in (it for it in parts if it in GRAPHS):
                 outcomes.append(run(name, size, options, report))
-            if "clients" in parts:
-                run_clients(size, options, report)
+            for part in (it for it in parts if it in ("clients", "sustained")):
+                run_servers(part, size, options, report)
         if "contexts" in parts:
             run_contexts(min(options.nodes), options, report)
         if "similarity" in parts:
@@ -167,6 +173,8 @@ def main() -> int:
             restart.run(options.binary.resolve(), options.vectors, report)
         if "large" in parts:
             large.run(options.binary.resolve(), options, report)
+        if "large-transactions" in parts:
+            transactions.run(options.binary.resolve(), options.records, report)
     finally:
         if outcomes:
             summary.show(outcomes, report)

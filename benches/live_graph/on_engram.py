@@ -28,7 +28,7 @@ from .engine import (
 from .graph import Graph, Statement
 
 SPACE = "live"
-# A checkpoint of few changes waits so long: WAIT in crates/cluster/src/replica/checkpoints.rs.
+# A checkpoint of few changes waits so long: WAIT in crates/node/cluster/src/replica/checkpoints.rs.
 CHECKPOINT_WAIT_SECONDS = 60
 
 

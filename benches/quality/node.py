@@ -38,7 +38,7 @@ class Node:
 
     def retrieve(self, space: str, query: str, more: dict[str, Any]) -> Any:
         request = {"space": space, "query": query} | more
-        return json.loads(self.post("Retrieval/Search", json.dumps(request).encode()))["hits"]
+        return json.loads(self.post("Text/Search", json.dumps(request).encode()))["hits"]
 
     def post(self, method: str, body: bytes) -> bytes:
         headers = {"content-type": "application/json"}

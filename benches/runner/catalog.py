@@ -163,7 +163,10 @@ BENCHMARKS = {
             Packages("Ladybug, FalkorDB's client and loader", folder="live_graph"),
             FALKORDB,
         ),
-        parts=("snb", "power-law", "code", "similarity", "restart", "clients", "contexts", "large"),
+        parts=(
+            *("snb", "power-law", "code", "similarity", "restart", "clients", "sustained"),
+            *("contexts", "large", "large-transactions"),
+        ),
         subcommands={
             "scale": Benchmark(
                 "Cypher, algorithms and spreads on three, five and nine nodes beside one",

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
-use engram_node::seams::{Clock, Seams};
+use engram_cluster::seams::Clock;
+use engram_cluster::seams::Seams;
 
 use crate::latency::Latencies;
 

@@ -6,8 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use engram_node::harness::wait::until;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_demo::harness::wait::until;
 use futures::{StreamExt as _, stream};
 use http::uri::PathAndQuery;
 use tonic::client::Grpc;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use engram_client::{BatchReport, Client, SpaceClient, types as v1};
-use engram_node::harness::wait::until;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_demo::harness::wait::until;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

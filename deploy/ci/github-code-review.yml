@@ -58,7 +58,7 @@ jobs:
 
       # This database ends with the job, so it could not remember which notices were sent.
       - name: Index the open branches
-        run: engram code hooks run --space repo --no-embeddings --default-branch "$DEFAULT_BRANCH" --remote origin --no-check -- "$HEAD"
+        run: engram code hooks run --space repo --embedder none --default-branch "$DEFAULT_BRANCH" --remote origin --no-check -- "$HEAD"
 
       - name: Review
         run: |

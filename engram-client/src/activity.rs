@@ -11,7 +11,6 @@ use crate::error::Error;
 
 /// An empty `space` stands for all. A caller sees only its own statements, unless it is an admin.
 impl Client {
-    #[doc(hidden)]
     pub async fn transactions(&self, space: &str) -> Result<v1::ListTransactionsResponse, Error> {
         let request = v1::ListTransactionsRequest {
             space: space.to_owned(),
@@ -20,7 +19,6 @@ impl Client {
         send!(self, request, call, activity.list_transactions).await
     }
 
-    #[doc(hidden)]
     pub async fn terminate_transactions(
         &self,
         ids: Vec<String>,
@@ -32,7 +30,6 @@ impl Client {
         Ok(answer.terminations)
     }
 
-    #[doc(hidden)]
     pub async fn statement_statistics(
         &self,
         space: &str,
@@ -46,7 +43,6 @@ impl Client {
         send!(self, request, call, activity.list_statement_statistics).await
     }
 
-    #[doc(hidden)]
     pub async fn jobs(&self, space: &str) -> Result<Vec<v1::BackgroundJob>, Error> {
         let request = v1::ListJobsRequest {
             space: space.to_owned(),

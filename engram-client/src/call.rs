@@ -528,19 +528,6 @@ impl Inner {
         Ok(Response::new(*answer))
     }
 
-    /// One attempt over gRPC, without a connection where the machine offers that.
-    pub(crate) async fn recall(
-        &self,
-        channel: Channel,
-        request: Request<v1::RecallRequest>,
-    ) -> Result<Response<v1::RecallResponse>, Status> {
-        let Some(node) = self.source.in_process() else {
-            return memories(channel).recall(request).await;
-        };
-        let mut client = MemoriesClient::new(node).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        client.recall(request).await
-    }
-
     /// A message with the caller's credentials and the time that it has.
     pub(crate) fn envelope<Q>(&self, message: Q, limit: Duration) -> Request<Q> {
         let mut request = self.streaming_envelope(message);

@@ -55,18 +55,7 @@ impl SpaceClient {
     }
 
     /// Consolidates the space every so many milliseconds; 0 removes the schedule.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn set_consolidation_schedule(
-        &self,
-        every_millis: u64,
-        rules: v1::ConsolidationRules,
-    ) -> Result<v1::ConsolidationSchedule, Error> {
-        self.set_schedule(every_millis, rules, false).await
-    }
-
-    /// As [`Self::set_consolidation_schedule`]. A schedule that is `paused` does not run until it is set again.
+    /// A schedule that is `paused` does not run until it is set again.
     ///
     /// # Errors
     /// See [`Error`].

@@ -1,4 +1,4 @@
-//! Associations with properties, their replacement, and detaching a memory. All need a majority.
+//! Associations with properties, and their replacement. All need a majority.
 
 use engram_proto::v1;
 
@@ -50,21 +50,5 @@ impl SpaceClient {
         };
         let call = Call::write("replace edges", route);
         send_write!(self, request, call, edits.replace_edges)
-    }
-
-    /// As [`Self::forget_with`], and also counts the incoming associations that it removes.
-    ///
-    /// # Errors
-    /// See [`Error`]. After an unknown outcome, call it again: that removes what is left.
-    pub async fn forget_and_detach(
-        &self,
-        mut request: v1::ForgetRequest,
-    ) -> Result<v1::ForgetAndDetachResponse, Error> {
-        let route = Route::Memory {
-            space: &self.name,
-            id: &request.id,
-        };
-        let call = Call::write("forget and detach", route).large();
-        send_write!(self, request, call, edits.forget_and_detach)
     }
 }

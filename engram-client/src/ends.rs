@@ -53,56 +53,25 @@ pub struct Checked<T> {
 }
 
 impl SpaceClient {
-    /// [`Self::associate`], with a check that both ends exist.
+    /// Runs `write`, such as [`Self::associate`], with a check that both ends of `edge` exist.
     ///
     /// # Errors
     /// See [`Error`]. With [`EndsPolicy::Require`], `MISSING_END` or the error of the check.
-    pub async fn associate_checked(
+    pub async fn check_ends(
         &self,
-        request: v1::AssociateRequest,
+        edge: v1::EdgeRef,
         policy: EndsPolicy,
+        write: impl Future<Output = Result<v1::EdgeChangeResponse, Error>>,
     ) -> Result<Checked<v1::EdgeChangeResponse>, Error> {
-        let ends = both_ends(request.edge.as_ref());
-        let write = Box::pin(self.associate(request));
-        self.checked(&ends, policy, write, check_limit).await
-    }
-
-    /// [`Self::put_edge`], with a check that both ends exist.
-    ///
-    /// # Errors
-    /// As [`Self::associate_checked`].
-    pub async fn put_edge_checked(
-        &self,
-        request: v1::PutEdgeRequest,
-        policy: EndsPolicy,
-    ) -> Result<Checked<v1::EdgeChangeResponse>, Error> {
-        let edge = request.edge.iter();
-        let ends: Vec<String> = edge
-            .flat_map(|it| [it.from.clone(), it.to.clone()])
-            .collect();
-        let write = Box::pin(self.put_edge(request));
-        self.checked(&ends, policy, write, check_limit).await
-    }
-
-    /// [`Self::strengthen`], with a check that both ends exist.
-    ///
-    /// # Errors
-    /// As [`Self::associate_checked`].
-    pub async fn strengthen_checked(
-        &self,
-        request: v1::StrengthenRequest,
-        policy: EndsPolicy,
-    ) -> Result<Checked<v1::EdgeChangeResponse>, Error> {
-        let ends = both_ends(request.edge.as_ref());
-        let write = Box::pin(self.strengthen(request));
-        self.checked(&ends, policy, write, check_limit).await
+        self.checked(&[edge.from, edge.to], policy, write, check_limit)
+            .await
     }
 
     /// [`Self::remember_with`], with a check that the targets of its edges exist. A refusal stores
     /// neither the memory nor any edge.
     ///
     /// # Errors
-    /// As [`Self::associate_checked`].
+    /// As [`Self::check_ends`].
     pub async fn remember_checked(
         &self,
         request: v1::RememberRequest,
@@ -180,11 +149,6 @@ impl SpaceClient {
         };
         Ok(Checked { answer, ends })
     }
-}
-
-fn both_ends(edge: Option<&v1::EdgeRef>) -> Vec<String> {
-    edge.map(|edge| vec![edge.from.clone(), edge.to.clone()])
-        .unwrap_or_default()
 }
 
 fn check_limit(answer: &v1::EdgeChangeResponse) -> Duration {

@@ -9,7 +9,7 @@ use engram_proto::v1;
 use tonic::{Code, Status};
 
 pub(crate) const TLS_FAILED: &str = "TLS_FAILED";
-/// Ends the hint of an import that was stored in part. [`Outcome`] and [`Error`] are released, and cannot grow.
+/// Ends the hint of an import that was stored in part.
 const RESUME_HINT: &str = "; then import what was not stored";
 
 /// Whether the mutation may have happened. Reads are always `NotApplied`.
@@ -364,6 +364,7 @@ mod tests {
                 retryable: true,
                 leader_hint: "127.0.0.1:7500".into(),
                 hint: "engram cluster partitions".into(),
+                retry_after_millis: 0,
             },
         );
         let error = Error::from_status(&status, "n1");

@@ -13,7 +13,6 @@ use crate::error::Error;
 
 impl SpaceClient {
     /// A page of the records that were written since a cursor. The token of the first page is empty.
-    #[doc(hidden)]
     pub async fn read_changes(
         &self,
         since: &str,
@@ -30,7 +29,6 @@ impl SpaceClient {
 }
 
 impl Client {
-    #[doc(hidden)]
     pub async fn report_backup(
         &self,
         current_millis: u64,

@@ -2,7 +2,9 @@
 //!
 //! The stream may break at any time; the importer opens another, at another node if need be, and
 //! sends again what was not acknowledged. Each batch keeps its request id, so it applies once.
+//! The exception is a stream whose batches the node [holds](held).
 
+mod held;
 pub(crate) mod records;
 
 use std::collections::VecDeque;
@@ -49,6 +51,8 @@ pub struct Importer {
     resent_before: u64,
     /// What the status that ended the last stream asked to wait.
     pause: Duration,
+    /// From the last acknowledgement, if the node holds the batches.
+    load: Option<v1::LoadProgress>,
 }
 
 struct OpenStream {
@@ -95,6 +99,7 @@ impl SpaceClient {
             has_acknowledged: false,
             resent_before: 0,
             pause: Duration::ZERO,
+            load: None,
         }
     }
 }
@@ -208,7 +213,12 @@ impl Importer {
         let (mut attempt, mut embedder_pauses) = (0, EmbedderPauses::default());
         loop {
             let error = match self.next_ack(deadline).await {
+                Ok(ack) if held::is_progress(&ack) => {
+                    deadline = Deadline::after(self.stall_limit);
+                    continue;
+                }
                 Ok(ack) => return self.accept(ack),
+                Err(error) if self.is_held() => return Err(held::not_applied(error)),
                 Err(error) => error,
             };
             if let Some(stream) = self.stream.take() {
@@ -384,6 +394,7 @@ impl Importer {
     fn report(&mut self, number: u64, ack: v1::ImportAck) -> BatchReport {
         self.truncated += ack.truncated;
         self.stored += ack.memories + ack.edges;
+        self.load = ack.load;
         BatchReport {
             number,
             memories: ack.memories,

@@ -41,7 +41,6 @@ mod following;
 mod history;
 mod import;
 mod indexes;
-mod load;
 mod locks;
 mod lookup;
 mod machine;
@@ -54,7 +53,6 @@ mod purges;
 mod recovery;
 mod reembed;
 mod requests;
-mod retrieval;
 mod retry;
 mod routing;
 mod scaling;
@@ -73,29 +71,22 @@ pub use cypher::{Query, QueryStream, Tagged, Transaction, plain_json};
 pub use ends::{Checked, Ends, EndsPolicy};
 pub use error::{Error, ErrorKind, Outcome};
 pub use history::{DiffStream, WatchStream};
-#[doc(hidden)]
 pub use import::records::{Batcher, Records, batches};
 pub use import::{BatchReport, Importer};
-pub use load::BulkLoad;
-#[doc(hidden)]
 pub use lookup::ListPages;
-#[doc(hidden)]
 pub use machine::{AnyMessage, Direct};
-pub use machine::{Connecting, Connection, InProcess, Machine};
+pub use machine::{Connecting, Connection, Machine};
 pub use memories::SpaceClient;
 pub use purges::Purges;
 pub use recovery::RESTORE_HEADER;
-#[doc(hidden)]
-pub use streams::{BACKUP_SNAPSHOT_HEADER, BackupSnapshot, NEW_BACKUP_SNAPSHOT};
+pub use streams::BackupSnapshot;
 pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, PackInputs, SpreadStream};
-#[doc(hidden)]
 pub use sync::settings_of;
 pub use sync::{
     ConflictSide, DeviceSync, HubRecordsAfter, Registration, SyncConflict, SyncProgress,
     SyncReport, SyncStatus,
 };
 pub use text::DEFAULT_EMBEDDER;
-#[doc(hidden)]
 pub use text::is_embedder;
 
 /// The messages of the `engram.v1` API.

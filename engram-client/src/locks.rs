@@ -12,7 +12,6 @@ impl Client {
     ///
     /// # Errors
     /// See [`Error`].
-    #[doc(hidden)]
     pub async fn overdue_locks(&self) -> Result<Vec<v1::OverdueLock>, Error> {
         let request = v1::ListOverdueLocksRequest {};
         let call = Call::read("list overdue locks", Route::Any);

@@ -14,7 +14,6 @@ pub(crate) fn lookup(channel: Channel) -> LookupClient<Channel> {
 }
 
 /// The pages of a listing. Each is requested when it is asked for.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ListPages<'a> {
     space: &'a SpaceClient,
@@ -49,7 +48,6 @@ impl SpaceClient {
     }
 
     /// All memories that pass a filter.
-    #[doc(hidden)]
     #[must_use]
     pub fn list_pages(&self, filter: String, page_size: u32) -> ListPages<'_> {
         let request = v1::ListRequest {

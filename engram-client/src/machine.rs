@@ -8,7 +8,6 @@
 )]
 
 use std::any::Any;
-use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,9 +17,7 @@ use engram_types::backoff::jittered;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
-use tonic::body::Body;
 use tonic::{Request, Status};
-use tower::util::BoxCloneSyncService;
 
 /// A byte stream to a node.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -30,15 +27,10 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 pub type Connecting =
     Pin<Box<dyn Future<Output = std::io::Result<Box<dyn Connection>>> + Send + 'static>>;
 
-/// The gRPC services of a node in this process.
-pub type InProcess = BoxCloneSyncService<http::Request<Body>, http::Response<Body>, Infallible>;
-
 /// A message of `engram.v1`.
-#[doc(hidden)]
 pub type AnyMessage = Box<dyn Any + Send>;
 
 /// The reads of a node in this process, which take and return messages as they are.
-#[doc(hidden)]
 pub trait Direct: Send + Sync {
     fn read(
         &self,
@@ -54,12 +46,7 @@ pub trait Machine: Send + Sync + 'static {
     fn fill_random(&self, bytes: &mut [u8]);
     /// `address` is `host:port`.
     fn connect(&self, address: &str) -> Connecting;
-    /// The node, while it runs in this process. Recalls then use no connection.
-    fn in_process(&self) -> Option<InProcess> {
-        None
-    }
-    /// As [`Self::in_process`], for all unary reads and without gRPC.
-    #[doc(hidden)]
+    /// The node, if it runs in this process. Unary reads then reach it without gRPC.
     fn direct(&self) -> Option<Arc<dyn Direct>> {
         None
     }
@@ -77,10 +64,6 @@ impl Source {
     /// What makes connections, where it is not the operating system.
     pub(crate) fn connector(&self) -> Option<Arc<dyn Machine>> {
         self.0.clone()
-    }
-
-    pub(crate) fn in_process(&self) -> Option<InProcess> {
-        self.0.as_ref()?.in_process()
     }
 
     pub(crate) fn direct(&self) -> Option<Arc<dyn Direct>> {

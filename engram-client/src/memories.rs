@@ -18,7 +18,7 @@ pub struct SpaceClient {
 
 /// A mutation: the request with the request id of each attempt filled in.
 macro_rules! mutate {
-    ($self:ident, $what:literal, $id:expr, $request:ident, $asked:ident => $answered:ident) => {{
+    ($self:ident, $what:literal $(.$patience:ident())?, $id:expr, $request:ident, $asked:ident => $answered:ident) => {{
         let ticket = $self.client.ticket($what).await?;
         $request.space = $self.name.clone();
         let id = $id.clone();
@@ -28,7 +28,7 @@ macro_rules! mutate {
         };
         let answer = $self
             .client
-            .short_call(Call::write($what, route), |retried| {
+            .short_call(Call::write($what, route)$(.$patience())?, |retried| {
                 let mut request = $request.clone();
                 request.request = Some(ticket.id(retried));
                 Asked::$asked(request)
@@ -97,15 +97,15 @@ impl SpaceClient {
         .await
     }
 
-    /// Removes a memory under a version condition.
+    /// Removes a memory under a version condition, or purges it.
     ///
     /// # Errors
-    /// See [`Error`].
+    /// See [`Error`]. After an unknown outcome, call it again: that removes what is left.
     pub async fn forget_with(
         &self,
         mut request: v1::ForgetRequest,
     ) -> Result<v1::ForgetResponse, Error> {
-        mutate!(self, "forget", request.id, request, Forget => Forgotten)
+        mutate!(self, "forget".large(), request.id, request, Forget => Forgotten)
     }
 
     /// Adds a contribution to an association.
@@ -262,22 +262,8 @@ impl SpaceClient {
         &self,
         mut request: v1::RecallRequest,
     ) -> Result<v1::RecallResponse, Error> {
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
         let call = Call::read("recall", Route::Space(&self.name)).large();
-        let answer = self
-            .client
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| {
-                    let inner = &self.client.inner;
-                    inner.read(request, |request| inner.recall(channel, request))
-                },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        send_read!(self, request, call, memories.recall)
     }
 
     /// The token to send: the caller's own, else the session's with reads of session consistency.

@@ -22,7 +22,7 @@ const PENALTY: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A connection with calls in flight is probed this often, and given up after as long again.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// Flow-control windows, in bytes: bulk loads must not stall on the 64 KiB default.
+/// Flow-control windows, in bytes: imports must not stall on the 64 KiB default.
 const WINDOW_BYTES: u32 = 4 << 20;
 /// Calls given up on one connection whose late answers are known for what they are. Others do not
 /// close it: the server is trusted not to flood its client.

@@ -9,32 +9,30 @@ use crate::error::Error;
 
 impl SpaceClient {
     /// While the space is protected, every call that would drop it is refused.
-    #[doc(hidden)]
     pub async fn set_protected(&self, is_protected: bool) -> Result<v1::SpaceProtection, Error> {
-        self.set_protection(is_protected, false).await
+        let request = v1::SetProtectionRequest {
+            is_protected,
+            ..Default::default()
+        };
+        self.set_protection(request).await
     }
 
-    /// Gives Cypher's `id()` the 63 bits of a space from before 0.4.
-    #[doc(hidden)]
-    pub async fn keep_long_ids(&self) -> Result<(), Error> {
-        let now = self.protection().await?;
-        match now.has_short_ids {
-            true => self.set_protection(now.is_protected, true).await.map(drop),
-            false => Ok(()),
-        }
+    /// Gives Cypher's `id()` the numbers that it has in the space of which this one is a copy.
+    pub async fn keep_ids(&self, has_short_ids: bool, moved_ids: &[String]) -> Result<(), Error> {
+        let request = v1::SetProtectionRequest {
+            is_protected: self.protection().await?.is_protected,
+            keeps_long_ids: !has_short_ids,
+            moved_ids: moved_ids.to_vec(),
+            ..Default::default()
+        };
+        self.set_protection(request).await.map(drop)
     }
 
     async fn set_protection(
         &self,
-        is_protected: bool,
-        keeps_long_ids: bool,
+        mut request: v1::SetProtectionRequest,
     ) -> Result<v1::SpaceProtection, Error> {
-        let space = self.name.clone();
-        let request = v1::SetProtectionRequest {
-            space,
-            is_protected,
-            keeps_long_ids,
-        };
+        request.space.clone_from(&self.name);
         let call = Call::write("set protection", Route::Any);
         send!(
             self.client,
@@ -45,7 +43,6 @@ impl SpaceClient {
         .await
     }
 
-    #[doc(hidden)]
     pub async fn protection(&self) -> Result<v1::SpaceProtection, Error> {
         let request = v1::GetProtectionRequest {
             space: self.name.clone(),

@@ -1,8 +1,7 @@
 //! Answers that arrive in parts: spread, export and backup.
 
 use engram_proto::v1;
-use tonic::metadata::AsciiMetadataValue;
-use tonic::{Response, Status, Streaming};
+use tonic::Streaming;
 
 use crate::call::{Call, Route, memories, open_stream, packs};
 use crate::error::Error;
@@ -10,20 +9,12 @@ use crate::machine;
 use crate::memories::SpaceClient;
 
 /// Request header that, set to `true`, makes `Export` include associations whose target does not
-/// exist. A field would break programs that write `ExportRequest` in full.
+/// exist.
 pub const DANGLING_EDGES_HEADER: &str = "engram-export-dangling-edges";
 
-/// Header of `BackUp` that names a snapshot of all partitions. A request with [`NEW_BACKUP_SNAPSHOT`] takes one: the
-/// response has its name in this header, and no events.
-#[doc(hidden)]
-pub const BACKUP_SNAPSHOT_HEADER: &str = "engram-backup-snapshot";
-#[doc(hidden)]
-pub const NEW_BACKUP_SNAPSHOT: &str = "new";
-
 /// All partitions of a space at one moment. It expires about a minute after it was last read.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
-pub struct BackupSnapshot(AsciiMetadataValue);
+pub struct BackupSnapshot(String);
 
 /// The parts of a spread as they arrive: hops as long as it takes, then the result.
 #[derive(Debug)]
@@ -208,77 +199,48 @@ impl SpaceClient {
 
     /// One partition of the space at one sequence, in chunks for [`crate::Importer::send_chunk`].
     /// Chunks among `known`, hashes of 32 bytes one after the other, come without their data.
+    /// Each partition of a `snapshot` can be read to the end once.
     ///
     /// # Errors
     /// See [`Error`].
     pub async fn back_up(
         &self,
-        partition: u64,
-        known: impl Into<bytes::Bytes>,
-    ) -> Result<BackUpStream, Error> {
-        self.back_up_at(None, partition, known.into()).await
-    }
-
-    /// As [`Self::back_up`], from a snapshot. Each of its partitions can be read to the end once.
-    #[doc(hidden)]
-    pub async fn back_up_at(
-        &self,
         snapshot: Option<&BackupSnapshot>,
         partition: u64,
         known: bytes::Bytes,
     ) -> Result<BackUpStream, Error> {
-        let header = snapshot.map(|it| it.0.clone());
-        let response = self.open_backup(header, partition, known).await?;
-        Ok(BackUpStream {
-            events: response.into_inner(),
-            space: self.clone(),
+        let request = v1::BackUpRequest {
+            partition,
+            known,
+            snapshot: snapshot.map(|it| it.0.clone()).unwrap_or_default(),
+            ..Default::default()
+        };
+        self.open_backup(request).await
+    }
+
+    /// `None` for a past state, and for a pack.
+    pub async fn backup_snapshot(&self) -> Result<Option<BackupSnapshot>, Error> {
+        let request = v1::BackUpRequest {
+            take_snapshot: true,
+            ..Default::default()
+        };
+        let event = self.open_backup(request).await?.next().await?;
+        Ok(match event.and_then(|it| it.event) {
+            Some(v1::back_up_event::Event::Snapshot(name)) => Some(BackupSnapshot(name)),
+            _ => None,
         })
     }
 
-    /// `None` for a past state, and for a pack. `partition` is any of the space.
-    #[doc(hidden)]
-    pub async fn backup_snapshot(&self, partition: u64) -> Result<Option<BackupSnapshot>, Error> {
-        let new = Some(AsciiMetadataValue::from_static(NEW_BACKUP_SNAPSHOT));
-        let response = self
-            .open_backup(new, partition, bytes::Bytes::new())
-            .await?;
-        let name = response.metadata().get(BACKUP_SNAPSHOT_HEADER);
-        Ok(name.cloned().map(BackupSnapshot))
-    }
-
-    async fn open_backup(
-        &self,
-        snapshot: Option<AsciiMetadataValue>,
-        partition: u64,
-        known: bytes::Bytes,
-    ) -> Result<Response<Streaming<v1::BackUpEvent>>, Error> {
-        let request = v1::BackUpRequest {
-            space: self.name.clone(),
-            partition,
-            known,
-        };
+    async fn open_backup(&self, mut request: v1::BackUpRequest) -> Result<BackUpStream, Error> {
+        request.space.clone_from(&self.name);
         let call = Call::read("back up", Route::Any);
-        let opened = self.client.call(
-            call,
-            |_| request.clone(),
-            |channel, mut request| {
-                request.metadata_mut().remove("grpc-timeout");
-                if let Some(snapshot) = snapshot.clone() {
-                    (request.metadata_mut()).insert(BACKUP_SNAPSHOT_HEADER, snapshot);
-                }
-                // `call` strips one response, and the caller needs the headers.
-                async move {
-                    let response = memories(channel).back_up(request).await?;
-                    Ok::<_, Status>(Response::new(response))
-                }
-            },
-        );
-        opened.await
+        let events = open_stream!(self.client, request, call, memories.back_up).await?;
+        let space = self.clone();
+        Ok(BackUpStream { events, space })
     }
 }
 
 /// What a pack is made from.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct PackInputs(Streaming<v1::PackInput>, SpaceClient);
 
@@ -289,7 +251,6 @@ impl PackInputs {
 }
 
 impl SpaceClient {
-    #[doc(hidden)]
     pub async fn read_for_pack(&self) -> Result<PackInputs, Error> {
         let request = v1::ReadForPackRequest {
             space: self.name.clone(),

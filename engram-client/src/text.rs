@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use engram_proto::v1;
+use engram_proto::v1::retrieval_client::RetrievalClient;
 use engram_proto::v1::text_client::TextClient;
 use tonic::transport::Channel;
 
@@ -25,7 +26,6 @@ fn text(channel: Channel) -> TextClient<Channel> {
 pub const DEFAULT_EMBEDDER: &str = "builtin:int8";
 
 /// Whether a space's embedder is the one that a program asks for. `builtin` was the default, so it accepts today's.
-#[doc(hidden)]
 #[must_use]
 pub fn is_embedder(wanted: &str, actual: &str) -> bool {
     wanted == actual || (wanted, actual) == ("builtin", DEFAULT_EMBEDDER)
@@ -114,6 +114,21 @@ impl SpaceClient {
     ) -> Result<v1::ContextResponse, Error> {
         let call = Call::read("context", Route::Space(&self.name)).large();
         send_read!(self, request, call, text.context)
+    }
+
+    /// Makes two memories versions of one fact: the earlier is valid until the later begins. It is safe to repeat.
+    ///
+    /// # Errors
+    /// See [`Error`]; among them `NotFound` when one of the memories does not exist.
+    pub async fn supersede(
+        &self,
+        mut request: v1::SupersedeRequest,
+    ) -> Result<v1::SupersedeResponse, Error> {
+        request.space.clone_from(&self.name);
+        let call = Call::write("supersede", Route::Space(&self.name)).large();
+        let answer = send!(self.client, request, call, RetrievalClient::new.supersede).await?;
+        self.client.absorb(answer.token.as_ref());
+        Ok(answer)
     }
 
     /// Gives the space a keyword index, which is built in the background. Repeat the call until

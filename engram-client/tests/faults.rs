@@ -44,7 +44,7 @@ fn status(
         outcome: outcome.into(),
         retryable,
         leader_hint: to.into(),
-        hint: String::new(),
+        ..Default::default()
     };
     Status::with_details(code, name, detail.encode_to_vec().into())
 }
@@ -109,15 +109,6 @@ impl Memories for Fake {
             })
         });
         Ok(Response::new(Box::pin(acks)))
-    }
-
-    type BulkLoadStream = Boxed<v1::BulkLoadProgress>;
-
-    async fn bulk_load(
-        &self,
-        _: Request<Streaming<v1::BulkLoadPart>>,
-    ) -> Result<Response<Self::BulkLoadStream>, Status> {
-        Err(unsupported())
     }
 
     async fn get(&self, _: Request<v1::GetRequest>) -> Result<Response<v1::GetResponse>, Status> {
@@ -334,9 +325,10 @@ async fn a_rate_limit_is_reported_when_its_pause_leaves_too_little_time() {
         code: "RATE_LIMITED".into(),
         outcome: v1::error_detail::Outcome::NotApplied.into(),
         retryable: true,
+        retry_after_millis: 4_901,
         ..Default::default()
     };
-    let details = engram_proto::errors::encode(&detail, Duration::from_millis(4_901));
+    let details = detail.encode_to_vec();
     let refusal = Status::with_details(Code::ResourceExhausted, "slow down", details.into());
     fake.0.lock().answers.push_back(refusal);
     let client = client(&[serve(fake.clone()).await]).with_deadline(Duration::from_secs(5));

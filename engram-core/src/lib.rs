@@ -19,20 +19,17 @@ pub mod index;
 pub mod kernel;
 pub mod keys;
 pub mod load;
+pub mod migrate;
 pub mod partition;
 pub mod reach;
 pub mod search;
-#[doc(hidden)]
-pub mod sort;
 pub mod spread;
 pub mod storage;
 mod sync;
 pub mod walk;
 
-pub use engram_types::scope;
-#[doc(hidden)]
-pub use engram_types::{backoff, cache, conversation, rows, time, transaction, value};
+// The engine's functions take and return these types, and an embedding program depends on this crate alone.
 pub use engram_types::{
-    command, derivation, device_sync, filter, history, limits, model as types, planted, split,
-    state, text,
+    backoff, cache, command, conversation, derivation, device_sync, filter, history, limits,
+    model as types, planted, rows, scope, split, state, text, time, transaction, value,
 };

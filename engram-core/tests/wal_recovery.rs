@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 
 use engram_core::storage::wal::{BLOCK_BYTES, RecordHeader, append_record, decode_batch};
 use engram_core::storage::{
-    Batch, Durability, Family, Order, Reader as _, RocksOptions, RocksSettings, RocksStorage,
-    Salvage, Storage as _, StorageError, StoreLock,
+    Batch, Durability, Family, Order, Reader as _, RocksOptions, RocksStorage, Salvage,
+    Storage as _, StorageError, StoreLock,
 };
 use tempfile::TempDir;
 
 const SMALL: RocksOptions = RocksOptions {
     block_cache_bytes: 1 << 20,
     write_buffer_bytes: 256 << 10,
+    max_open_files: 512,
 };
 
 struct Store(TempDir);
@@ -83,7 +84,7 @@ impl Store {
     fn salvage(&self) -> (Salvage, TempDir) {
         let workspace = tempfile::tempdir().expect("a directory");
         let lock = StoreLock::acquire(self.0.path()).expect("locked");
-        let salvage = Salvage::run(&lock, workspace.path(), RocksSettings::default());
+        let salvage = Salvage::run(&lock, workspace.path(), RocksOptions::default());
         (salvage.expect("salvaged"), workspace)
     }
 }

@@ -5,15 +5,8 @@
 #[cfg(feature = "rocksdb")]
 pub mod cli;
 
-pub use engram_backup as backup;
 #[cfg(feature = "rocksdb")]
-pub use engram_cluster::os;
-pub use engram_cluster::{config, consensus, control, memory, seams};
-#[cfg(feature = "rocksdb")]
-pub use engram_demo::harness;
-#[cfg(feature = "rocksdb")]
-pub use engram_server::local::{self, open, open_pack};
-pub use engram_server::{api, doors, security, server};
+pub use engram_server::local::{Local, OpenError, OpenOptions, open, open_pack};
 
 /// Compiles the example of the guide to embedded use, which needs RocksDB.
 #[cfg(all(doctest, feature = "rocksdb"))]

@@ -15,7 +15,7 @@ fn main() -> std::process::ExitCode {
     #[cfg(debug_assertions)]
     if let Ok(name) = std::env::var("ENGRAM_PLANTED_BUG") {
         if let Err(error) = engram_core::planted::activate_in_process(&name) {
-            eprintln!("{error}; crates/types/src/planted/registry.rs lists the names");
+            eprintln!("{error}; crates/base/types/src/planted/registry.rs lists the names");
             return std::process::ExitCode::from(2);
         }
         engram_core::planted::enable();

@@ -55,7 +55,6 @@ pub mod peer {
 }
 
 /// The route under which a node serves the web console.
-#[doc(hidden)]
 pub const CONSOLE_PATH: &str = "/console/";
 
 /// All files, encoded as a `FileDescriptorSet`, for gRPC reflection.

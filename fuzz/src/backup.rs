@@ -1,7 +1,7 @@
 //! Backup manifests and chunks. The first byte of an input selects the format.
 
+use engram_backup::{BackupId, ChunkHash, Manifest, SpaceEntry, Stored};
 use engram_core::limits::OPS_PER_COMMAND_MAX;
-use engram_node::backup::{BackupId, ChunkHash, Manifest, SpaceEntry, Stored};
 use engram_proto::convert::{ChunkBuilder, decode_chunk};
 
 use crate::{samples, tagged};

@@ -24,8 +24,20 @@ pub fn check(input: &[u8]) -> bool {
             return false;
         }
     };
-    let memory = samples::memory("kettle", 1);
-    let _matches = filter.matches_parts(&memory.labels, &memory.properties, memory.confidence);
+    let given = samples::memory("kettle", 1);
+    let _matches = filter.matches(&engram_core::types::Memory {
+        id: given.id,
+        content: given.content,
+        embedding_model: given.embedding_model,
+        labels: given.labels,
+        properties: given.properties,
+        confidence: given.confidence,
+        version: Default::default(),
+        created: Default::default(),
+        updated: Default::default(),
+        values: given.values,
+        expires_at_millis: given.expires_at_millis,
+    });
     // Rendering adds spaces, which can take a filter past the limit.
     let rendered = filter.to_string();
     if rendered.len() <= FILTER_BYTES_MAX {

@@ -1,12 +1,12 @@
 //! Records of a Raft log, and the partition or control commands in them.
 
+use engram_cluster::consensus::log::Header;
+use engram_cluster::consensus::log::record::{CHAIN_START, decode, encode};
+use engram_cluster::consensus::runtime::{Command, Entry, Payload};
+use engram_cluster::control::wire::{decode_command, encode_command};
+use engram_cluster::control::{ControlCommand, LocalFallback, MoveCause, NewMove, NewSpace};
 use engram_core::command::PartitionCommand;
 use engram_core::types::{GroupId, NodeId, Release, SlotRange};
-use engram_node::consensus::log::Header;
-use engram_node::consensus::log::record::{CHAIN_START, decode, encode};
-use engram_node::consensus::runtime::{Command, Entry, Payload};
-use engram_node::control::wire::{decode_command, encode_command};
-use engram_node::control::{ControlCommand, LocalFallback, MoveCause, NewMove, NewSpace};
 use engram_proto::convert::{decode_group_command, encode_group_command};
 
 use crate::samples;

@@ -2,7 +2,7 @@
 
 use std::io::Cursor;
 
-use engram_node::cli::bulk::npy::{NpyReader, NpyWriter};
+use engram_import_export::formats::npy::{NpyReader, NpyWriter};
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let file = |version: u8, element: &str, shape: &str, data_bytes: usize| {

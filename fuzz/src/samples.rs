@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engram_cluster::consensus::runtime::{CommittedLeaderId, LogId, Membership, PeerNode};
 use engram_core::command::{
     Associate, Dissociate, EvidenceSums, Expected, Forget, Op, OutEdge, PartitionCommand, Remember,
     RestoreEdge, RestoreMemory, Write,
@@ -10,7 +11,6 @@ use engram_core::types::{
     ClientId, Decay, EdgeContext, Embedding, Hlc, IndexParameters, MarkId, MemoryId, Metric,
     PartitionId, PropertyValue, Relation, SpaceConfig, SpaceId, Unit,
 };
-use engram_node::consensus::runtime::{CommittedLeaderId, LogId, Membership, PeerNode};
 
 pub const PARTITION: PartitionId = PartitionId(7);
 

@@ -2,13 +2,13 @@
 
 use std::cell::Cell;
 
+use engram_backup::{BackupId, Manifest, ManifestError};
 use engram_core::index::{Generation, VectorId};
 use engram_core::keys;
 use engram_core::partition::InstallError;
 use engram_core::types::{ClientId, PartitionId, Sequence, SlotRange, SpaceConfig};
 use engram_fuzz::Target;
 use engram_fuzz::snapshot::partition::{Part, install, parts_of, stream_of, streams};
-use engram_node::backup::{BackupId, Manifest, ManifestError};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};

@@ -24,19 +24,6 @@ pub fn find() -> Result<PathBuf, NoBinary> {
     }
 }
 
-/// As [`find`], for tests: without a binary they say that they test nothing.
-///
-/// # Panics
-/// Without one, when `ENGRAM_TEST_ALL` says that nothing may be skipped.
-#[must_use]
-#[deprecated = "the test is counted as passed: use `find` and fail"]
-#[allow(deprecated)]
-pub fn find_or_skip() -> Option<PathBuf> {
-    use engram_node::harness::processes::skip;
-    let found = find();
-    found.inspect_err(|error| skip(&error.to_string())).ok()
-}
-
 /// Test programs lie in `deps`, below the directory of the binaries.
 fn beside(here: &Path) -> PathBuf {
     let directory = here.parent().unwrap_or(Path::new("."));

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use engram_node::seams::{Datagrams, Seams, Stream};
+use engram_cluster::seams::Datagrams;
+use engram_cluster::seams::Seams;
+use engram_cluster::seams::Stream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::watch;
 
@@ -348,8 +350,8 @@ async fn pass_datagrams(
 
 #[cfg(test)]
 mod tests {
+    use engram_cluster::os;
     use engram_core::storage::RocksOptions;
-    use engram_node::seams::os;
 
     use super::*;
 

@@ -8,8 +8,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksOptions;
-use engram_node::seams::{Seams, os};
 use futures::future::{join_all, join3};
 use serde_json::{Value, json};
 

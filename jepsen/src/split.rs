@@ -12,9 +12,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use engram_client::{Client, types as v1};
-use engram_node::harness::processes::{Fate, LocalCluster, ProcessError};
-use engram_node::harness::wait::{Late, until};
-use engram_node::seams::{Clock, Seams};
+use engram_cluster::seams::Clock;
+use engram_cluster::seams::Seams;
+use engram_demo::harness::processes::{Fate, LocalCluster, ProcessError};
+use engram_demo::harness::wait::{Late, until};
 use tokio::sync::mpsc;
 
 use crate::edges::{self, Anomaly, Change, Found, Operation, PARTS, Side};

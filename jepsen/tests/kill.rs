@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use engram_client::{Client, types as v1};
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksOptions;
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 use engram_jepsen::binary;
 use engram_jepsen::history::{Told, Write};
 use engram_jepsen::lost::check;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::seams::{Seams, os};
 
 const SPACE: &str = "registers";
 const CLIENTS: usize = 4;

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
 use engram_jepsen::binary;
 use engram_jepsen::links::Streams;
 use engram_jepsen::split::{Round, Splittable};
-use engram_node::seams::os;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_sides_of_a_split_change_associations_and_nothing_is_lost_or_doubled() {

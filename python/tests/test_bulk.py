@@ -91,16 +91,3 @@ async def test_an_export_copies_a_space(database, vector_space, small_batches):
         await copy.associate_many((it for it in exported if isinstance(it, eg.Edge)), replace=True)
     assert await contents(copy) == exported
     assert len([edge async for edge in copy.export(memories=False)]) == 39
-
-
-async def test_a_bulk_load_is_all_or_nothing(vector_space, small_batches):
-    memories = [eg.Memory(str(n)) for n in range(50)]
-    edges = [(str(n), str(n + 1), "next") for n in range(49)]
-    with pytest.raises(eg.InvalidError, match="item 50: the memory has no id"):
-        await vector_space.bulk_load([*memories, eg.Memory()], edges)
-    assert await vector_space.count() == 0
-    assert await vector_space.bulk_load(memories, edges) == eg.BulkReport(memories=50, edges=49)
-    assert len((await vector_space.neighborhood("0")).hops) == 50
-    with pytest.raises(eg.ConflictError, match="NOT_FRESH") as raised:
-        await vector_space.bulk_load(memories * 20)
-    assert raised.value.outcome is eg.Outcome.NOT_APPLIED

@@ -110,7 +110,6 @@ async def test_no_other_write_escapes_a_block(space, outside):
         for write in (
             lambda: space.remember(id="a"),
             lambda: space.remember_many([{"id": "a"}]),
-            lambda: space.bulk_load([{"id": "a"}]),
             lambda: space.scope("u1").query("CREATE ()"),
             lambda: space.transaction().__aenter__(),
         ):

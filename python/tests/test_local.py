@@ -157,8 +157,7 @@ async def test_a_connection_refuses_calls_once_its_directory_is_gone(either, tmp
     assert list(directory.glob("*")) == []
 
 
-@pytest.mark.parametrize("write", ["remember_many", "bulk_load"])
-def test_a_bulk_write_fails_if_its_directory_goes_meanwhile(tmp_path, write):
+def test_a_bulk_write_fails_if_its_directory_goes_meanwhile(tmp_path):
     def memories():
         yield {"id": "first"}
         delete(tmp_path / "db")
@@ -167,7 +166,7 @@ def test_a_bulk_write_fails_if_its_directory_goes_meanwhile(tmp_path, write):
     with eg.connect(tmp_path / "db", timeout=60) as db:
         space = db.space("s", create=True, dimension=1)
         with pytest.raises(eg.InvalidError, match="DIRECTORY_GONE"):
-            getattr(space, write)(memories())
+            space.remember_many(memories())
 
 
 @pytest.mark.parametrize("end", ["close", "drop"])

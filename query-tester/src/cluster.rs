@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use engram_client::{Client, Error, SpaceClient, types as v1};
+use engram_cluster::config::StartArgs;
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::config::StartArgs;
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
-use engram_node::server::{self, Server};
+use engram_demo::harness::wait::until;
+use engram_server::server::{self, Server};
 use tokio::runtime::{Builder, Runtime};
 
 const NODES: usize = 4;

@@ -70,7 +70,7 @@ fn main() -> ExitCode {
         );
     }
     if let Some(Err(error)) = arguments.plant.as_deref().map(planted::activate_in_process) {
-        eprintln!("{error}; crates/types/src/planted/registry.rs lists the names");
+        eprintln!("{error}; crates/base/types/src/planted/registry.rs lists the names");
         return ExitCode::from(2);
     }
     let seeds = arguments.first..arguments.first + arguments.queries.div_ceil(QUERIES_PER_SEED);

@@ -181,7 +181,7 @@ impl<'c> Session<'c> {
         let memories = graph.nodes.iter().map(|it| v1::Memory {
             id: it.id.clone(),
             labels: it.labels.iter().map(|it| (*it).to_owned()).collect(),
-            values: values(&it.properties).collect(),
+            properties: values(&it.properties).collect(),
             ..Default::default()
         });
         let edges = relationships.iter().map(|it| v1::EdgeWrite {

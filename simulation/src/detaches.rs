@@ -88,7 +88,7 @@ impl Sides {
             ..Default::default()
         };
         let clock = &self.context.clock;
-        retry(clock, || forgets.forget_and_detach(forget.clone())).await?;
+        retry(clock, || forgets.forget_with(forget.clone())).await?;
         retry(clock, || edits.update(edit.clone())).await.map(drop)
     }
 

@@ -101,7 +101,7 @@ impl Importer {
     /// Returns whether all partitions are filled.
     async fn attempt(&mut self, number: u32) -> Result<bool, Error> {
         let space = self.nodes[number as usize % self.nodes.len()].space(SPACE);
-        let mut load = space.direct_import(LOAD, number).await?;
+        let mut load = crate::workload::load::held(&space, LOAD, number > 0).await?;
         for part in 0..PARTS {
             let memories = (part..MEMORIES)
                 .step_by(PARTS as usize)
@@ -109,14 +109,16 @@ impl Importer {
                 .collect();
             let edges = (0..MEMORIES).map(edge).collect();
             let values = vec![properties(part); MEMORIES as usize];
-            load.send_with(memories, edges, &values).await?;
+            load.send(memories, Vec::new()).await?;
+            load.send_records(crate::workload::load::packed_edges(edges, &values))
+                .await?;
         }
         let clock = &self.context.clock;
         clock.sleep(CLOCK_MARGIN).await;
         self.unfinished_at.get_or_insert(clock.now());
         clock.sleep(CLOCK_MARGIN).await;
-        let done = load.finish(|_| ()).await?;
-        Ok(done.partitions.iter().all(|it| it.failure.is_empty()))
+        let done = load.commit(|_| ()).await?;
+        Ok(done.iter().all(|it| it.failure.is_empty()))
     }
 
     async fn work(mut self) -> Result<(), String> {

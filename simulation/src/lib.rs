@@ -36,6 +36,7 @@ pub mod linearizability;
 pub mod logs;
 pub mod observe;
 pub mod overlays;
+mod pieces;
 pub mod plan;
 mod probes;
 pub mod pushes;

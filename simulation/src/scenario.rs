@@ -13,8 +13,8 @@ use crate::plan::{Fault, FaultEvent, Host, Plan, SpacePlan};
 use crate::thread::on_own_thread;
 use crate::world::{ClientClock, World};
 use crate::{
-    algorithms, commits, detaches, detours, documents, following, fragments, imports, keys, quotas,
-    scopes, swarm, transactions,
+    algorithms, commits, detaches, detours, documents, following, fragments, imports, keys, pieces,
+    quotas, scopes, swarm, transactions,
 };
 
 const FAULTS: u32 = 3;
@@ -87,6 +87,11 @@ pub const ALL: &[Scenario] = &[
         name: "keys",
         bugs: &["revocation-by-old-map"],
         run: |seed| keys::run(seed).violations,
+    },
+    Scenario {
+        name: "pieces",
+        bugs: &["piece-"],
+        run: pieces::run,
     },
     Scenario {
         name: "quotas",

@@ -68,8 +68,6 @@ export interface Calls {
   "Disks/Compact": { request: CompactRequest; response: CompactResponse };
   /** Tells whose disks are full, as far as the answering node knows. */
   "Disks/DescribeDisks": { request: DescribeDisksRequest; response: DescribeDisksResponse };
-  /** As Memories.Forget, and also counts the incoming associations that it removes. */
-  "Edits/ForgetAndDetach": { request: ForgetRequest; response: ForgetAndDetachResponse };
   /** Removes the memories that pass a filter. It is not atomic: call it until it is complete. */
   "Edits/ForgetWhere": { request: ForgetWhereRequest; response: ForgetWhereResponse };
   /** As PutEdge, for a batch. Each item is applied or refused by itself, in the order of the batch. */
@@ -128,7 +126,7 @@ export interface Calls {
   "Memories/Forget": { request: ForgetRequest; response: ForgetResponse };
   /** Returns memories by id. */
   "Memories/Get": { request: GetRequest; response: GetResponse };
-  /** Writes batches of memories and associations. Each batch gets one acknowledgement, in order. Batches that are in flight together may apply in any order. */
+  /** Writes batches of memories and associations. Each batch gets one acknowledgement, in order. Batches that are in flight together may apply in any order. After an offer in the first batch, the node may instead hold all batches, and store them as one load that bypasses the Raft log. */
   "Memories/Import": { request: ImportBatchInput; response: ImportAck };
   /** Returns the memories within a number of hops or, without one, the whole component. */
   "Memories/Neighborhood": { request: NeighborhoodRequest; response: NeighborhoodResponse };
@@ -156,10 +154,6 @@ export interface Calls {
   "Recovery/MarkRestore": { request: MarkRestoreRequest; response: MarkRestoreResponse };
   /** Stores a key of a backup. It never revives a revoked key. Needs an admin of all spaces. Safe to repeat. */
   "Recovery/RestoreKey": { request: RestoreKeyRequest; response: ApiKey };
-  /** Packs the results of a search into a token budget. */
-  "Retrieval/Context": { request: RetrievalContextRequest; response: RetrievalContextResponse };
-  /** Finds the memories that answer a question. */
-  "Retrieval/Search": { request: RetrievalRequest; response: RetrievalResponse };
   /** Makes two memories versions of one fact: the validity of the earlier ends where that of the later begins, and the later gets an association "supersedes" to it. It is safe to repeat. */
   "Retrieval/Supersede": { request: SupersedeRequest; response: SupersedeResponse };
   /** Shows the settings, and which nodes serve each partition. Clients route by it. */
@@ -253,7 +247,6 @@ export const STREAMS: ReadonlySet<string> = new Set([
 /** The methods that take a request id. */
 export const WITH_REQUEST_ID: ReadonlySet<string> = new Set([
   "Conversations/AddMessages",
-  "Edits/ForgetAndDetach",
   "Edits/ImportEdges",
   "Edits/PutEdge",
   "Edits/ReplaceEdges",
@@ -288,8 +281,6 @@ export const WITH_CONSISTENCY: ReadonlySet<string> = new Set([
   "Memories/Neighbors",
   "Memories/Recall",
   "Memories/Spread",
-  "Retrieval/Context",
-  "Retrieval/Search",
   "Text/Context",
   "Text/Search",
 ]);
@@ -507,12 +498,14 @@ export interface BackUpDone {
 }
 
 export interface BackUpEvent {
-  /** The backup has started, or restarted. At most one of begun, chunk, done is set. */
+  /** The backup has started, or restarted. At most one of begun, chunk, done, snapshot is set. */
   begun?: BackUpBegun;
-  /** The next chunk. At most one of begun, chunk, done is set. */
+  /** The next chunk. At most one of begun, chunk, done, snapshot is set. */
   chunk?: BackupChunk;
-  /** The backup is complete. At most one of begun, chunk, done is set. */
+  /** The backup is complete. At most one of begun, chunk, done, snapshot is set. */
   done?: BackUpDone;
+  /** Name of the snapshot that was taken. It expires about a minute after it was last read. At most one of begun, chunk, done, snapshot is set. */
+  snapshot?: string;
 }
 
 export interface BackUpRequest {
@@ -522,8 +515,12 @@ export interface BackUpRequest {
   partition?: number | bigint | undefined;
   /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
   scope?: string | undefined;
+  /** Name of the snapshot to read. Empty: read the partition as it is now. */
+  snapshot?: string | undefined;
   /** Name of the space. */
   space?: string | undefined;
+  /** Take a snapshot of all partitions instead. The only event has its name; a past state or a pack gives none. */
+  take_snapshot?: boolean | undefined;
 }
 
 /** Work that goes on after the call that started it. */
@@ -845,6 +842,8 @@ export interface ContextRequest {
   filter?: string | undefined;
   /** As in SearchRequest. */
   mode?: SearchModeInput | undefined;
+  /** Time, relevance and reranking. */
+  options?: SearchOptionsInput | undefined;
   /** The question, at most 16 KiB. */
   query?: string | undefined;
   /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
@@ -853,16 +852,20 @@ export interface ContextRequest {
   space?: string | undefined;
   /** The session's token, for session consistency. */
   token?: SessionTokenInput | undefined;
-  /** Most tokens of `text`, counted with o200k_base; at most 1,000,000. 0: 2,000. */
+  /** The model whose tokenizer counts, such as "openai-community/gpt2". Empty: o200k_base. */
+  tokenizer?: string | undefined;
+  /** Most tokens of `text`; at most 1,000,000. 0: 2,000. */
   tokens?: number | undefined;
   /** As in SearchRequest. */
   vector?: readonly number[] | Float32Array | Float64Array | undefined;
 }
 
 export interface ContextResponse {
+  /** As in SearchResponse. */
+  nothing_relevant: boolean;
   /** The passages in `text`, in its order. */
   passages: ContextPassage[];
-  /** The passages, best first, each under a line "[ID]". */
+  /** The passages, best first, but messages as they were spoken. Each is under a line that begins with "[ID]". */
   text: string;
   /** Positions of the partitions that were read. */
   token?: SessionToken;
@@ -934,7 +937,7 @@ export interface CreateSpaceRequest {
   embedder?: string | undefined;
   /** Model that makes the embeddings. Empty: not checked. */
   embedding_model?: string | undefined;
-  /** How long changes are kept, in milliseconds: at least 1,000. 0: not at all. -1: for ever. Default: 24 hours, once the cluster runs release 0.2. */
+  /** How long changes are kept, in milliseconds: at least 1,000. 0: not at all. -1: for ever. Default: 24 hours. */
   history_millis?: number | bigint | undefined;
   /** Return the existing space if it has the same settings. */
   if_not_exists?: boolean | undefined;
@@ -1230,7 +1233,7 @@ export interface Edge {
   relation: string;
   /** As `stored_weight`, for the evidence. */
   stored_evidence?: number;
-  /** The weight as the engine computes with it, a multiple of 2^-32. `weight` is the decimal that it stands for. Absent from nodes of release 0.1, where `weight` is this number. */
+  /** The weight as the engine computes with it, a multiple of 2^-32. `weight` is the decimal that it stands for. */
   stored_weight?: number;
   /** Id of the target memory. */
   to: string;
@@ -1395,15 +1398,6 @@ export interface FinishUpgradeResponse {
   before: string;
 }
 
-export interface ForgetAndDetachResponse {
-  /** Associations that pointed to it from other memories. */
-  detached: number;
-  /** Whether the memory existed. */
-  existed: boolean;
-  /** Positions of the writes, for session consistency. */
-  token?: SessionToken;
-}
-
 export interface ForgetRequest {
   /** Remove the memory only if it has this version. */
   expected_version?: number | bigint | undefined;
@@ -1422,6 +1416,8 @@ export interface ForgetRequest {
 }
 
 export interface ForgetResponse {
+  /** Associations that pointed to it from other memories, and were removed with it. */
+  detached: number;
   /** Whether the memory existed. */
   existed: boolean;
   /** Log positions that the call read or wrote. */
@@ -1429,8 +1425,6 @@ export interface ForgetResponse {
 }
 
 export interface ForgetWhereRequest {
-  /** Ignored: the associations that point to the memories are always removed. */
-  detach?: boolean | undefined;
   /** Which memories to remove; it must not be empty. A memory is removed only in the version that passed the filter. */
   filter?: string | undefined;
   /** As in ForgetRequest. */
@@ -1584,6 +1578,8 @@ export interface ImportAck {
   counter: number;
   /** Number of associations written. */
   edges: number;
+  /** Present if the node holds the batches, so that they are not stored before the last one is acknowledged. Such a node also reports its progress every second, with the counter 0. */
+  load?: LoadProgress;
   /** Number of memories written. */
   memories: number;
   /** Number of records in a chunk that already existed. */
@@ -1603,8 +1599,14 @@ export interface ImportBatchInput {
   chunk?: string | undefined;
   /** Evidence to add to associations. */
   edges?: readonly ImportEdgeInput[] | undefined;
+  /** Ends a stream whose batches are held, and has them stored. Without it, none is. */
+  last?: boolean | undefined;
   /** Memories to create or replace. */
   memories?: readonly MemoryInput[] | undefined;
+  /** Lets the node hold the batches. Only in the first batch of a stream, which must have no records. */
+  offer?: LoadOfferInput | undefined;
+  /** Further memories and associations, as `engram import` packs them. The encoding may change with any release. */
+  packed_rows?: string | undefined;
   /** Identifies this write, so that a retry applies once. */
   request?: RequestIdInput | undefined;
   /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
@@ -1974,6 +1976,48 @@ export interface ListVersionsResponse {
   /** Asks for the next page. 0: this page is the last. */
   next_until: number;
 }
+
+/** The client's promise that it can send all its records again. */
+export interface LoadOfferInput {
+  /** 16 random bytes that identify the load. A partition takes it once. */
+  id?: string | undefined;
+  /** Number of records to come. Few take the log. 0: the node disregards their number. */
+  records?: number | bigint | undefined;
+  /** The outcome of an earlier stream with this id is unknown. The load then goes on without the partitions that others have written to. */
+  repeated?: boolean | undefined;
+}
+
+export interface LoadPartition {
+  /** Why the partition may not have taken its records. Empty on success. NOT_FRESH: it certainly has not, because another writer came first. */
+  failure: string;
+  /** Id of the partition. */
+  id: number;
+  /** One past its last hash slot. */
+  slot_end: number;
+  /** First hash slot of the partition. */
+  slot_start: number;
+}
+
+export interface LoadProgress {
+  /** Work done in this phase: pieces while writing, bytes while copying, partitions while committing. */
+  done: number;
+  /** The partitions of the space. Only in the acknowledgements of the offer and of the last batch. */
+  partitions: LoadPartition[];
+  /** Current phase. */
+  phase: LoadProgressPhase;
+  /** Total work of this phase. 0: unknown. */
+  total: number;
+}
+
+/**
+ * - PHASE_UNSPECIFIED: 
+ * - PHASE_READING: Receiving rows.
+ * - PHASE_WRITING: Writing sorted tables.
+ * - PHASE_COPYING: Replicas are fetching the tables.
+ * - PHASE_COMMITTING: Committing the load in each partition.
+ * - PHASE_DONE: Finished.
+ */
+export type LoadProgressPhase = "PHASE_UNSPECIFIED" | "PHASE_READING" | "PHASE_WRITING" | "PHASE_COPYING" | "PHASE_COMMITTING" | "PHASE_DONE";
 
 /**
  * What happens to an association change that names no durability when no majority answers.
@@ -2504,11 +2548,15 @@ export interface OverdueLock {
 }
 
 export interface PackInput {
+  /** Cypher's ids have 53 bits. Only in the first message. */
+  has_short_ids: boolean | undefined;
   /** Nothing follows. A stream that ends without it is incomplete. */
   last: boolean | undefined;
+  /** As in `SpaceProtection`. Only in the first message. */
+  moved_ids: readonly string[] | undefined;
   /** The settings of the space. Only in the first message. */
   origin: string | undefined;
-  /** Memories, associations and other state. In the first message, the byte 1 if Cypher's ids have 53 bits. */
+  /** Memories, associations and other state. */
   records: string | undefined;
 }
 
@@ -3125,97 +3173,6 @@ export interface RetireDeviceRequest {
 export interface RetireDeviceResponse {
 }
 
-export interface RetrievalContextRequest {
-  /** How fresh the answer must be. */
-  consistency?: ConsistencyInput | undefined;
-  /** As in SearchRequest. */
-  filter?: string | undefined;
-  /** As in SearchRequest. */
-  mode?: SearchModeInput | undefined;
-  /** Time, relevance and reranking. */
-  options?: SearchOptionsInput | undefined;
-  /** The question, at most 16 KiB. */
-  query?: string | undefined;
-  /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
-  scope?: string | undefined;
-  /** Name of the space. */
-  space?: string | undefined;
-  /** The session's token, for session consistency. */
-  token?: SessionTokenInput | undefined;
-  /** The model whose tokenizer counts, such as "openai-community/gpt2". Empty: o200k_base. */
-  tokenizer?: string | undefined;
-  /** Most tokens of `text`; at most 1,000,000. 0: 2,000. */
-  tokens?: number | undefined;
-  /** As in SearchRequest. */
-  vector?: readonly number[] | Float32Array | Float64Array | undefined;
-}
-
-export interface RetrievalContextResponse {
-  /** As in RetrievalResponse. */
-  nothing_relevant: boolean;
-  /** The passages in `text`, in its order. */
-  passages: ContextPassage[];
-  /** The passages, best first, but messages as they were spoken. Each is under a line that begins with "[ID]". */
-  text: string;
-  /** Positions of the partitions that were read. */
-  token?: SessionToken;
-  /** Tokens of `text`. */
-  tokens: number;
-}
-
-export interface RetrievalHit {
-  /** As in SearchHit. */
-  explanation?: SearchExplanation;
-  /** As in SearchHit. */
-  id: string;
-  /** As in SearchHit. */
-  memory?: Memory;
-  /** How well it matches the question, from 0 to 1. It compares across questions to spaces of one model. Absent if the node is of a release that does not compute it. */
-  relevance?: number;
-  /** As in SearchHit. */
-  score: number;
-  /** With `explain`: what each signal of a conversation added to a message's rank, and the factor `recency`. */
-  signals: Signal[];
-}
-
-export interface RetrievalRequest {
-  /** How fresh the answer must be. */
-  consistency?: ConsistencyInput | undefined;
-  /** Say why each hit is there. */
-  explain?: boolean | undefined;
-  /** As in SearchRequest. */
-  filter?: string | undefined;
-  /** Most hits to return; at most 200. 0: 10. */
-  limit?: number | undefined;
-  /** As in SearchRequest. */
-  mode?: SearchModeInput | undefined;
-  /** Time, relevance and reranking. */
-  options?: SearchOptionsInput | undefined;
-  /** The question, at most 16 KiB. */
-  query?: string | undefined;
-  /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
-  scope?: string | undefined;
-  /** Name of the space. */
-  space?: string | undefined;
-  /** The session's token, for session consistency. */
-  token?: SessionTokenInput | undefined;
-  /** As in SearchRequest. */
-  vector?: readonly number[] | Float32Array | Float64Array | undefined;
-  /** Include the memory in each hit. */
-  with_content?: boolean | undefined;
-}
-
-export interface RetrievalResponse {
-  /** Best score first. */
-  hits: RetrievalHit[];
-  /** There is no hit, or vectors were compared and no hit has a relevance of 0.25. */
-  nothing_relevant: boolean;
-  /** Positions of the partitions that were read. */
-  token?: SessionToken;
-  /** The question exceeds the model's limit, so only its beginning was embedded. */
-  truncated: boolean;
-}
-
 export interface RevertRequest {
   /** Only report what would happen. */
   dry_run?: boolean | undefined;
@@ -3293,8 +3250,12 @@ export interface SearchHit {
   id: string;
   /** The memory, or the document's best chunk, without its embedding; if `with_content` was set. */
   memory?: Memory;
+  /** How well it matches the question, from 0 to 1. It compares across questions to spaces of one model. */
+  relevance?: number;
   /** Greater is better. The similarity in vector mode, BM25 in keyword mode, and otherwise comparable only within one answer. */
   score: number;
+  /** With `explain`: what each signal of a conversation added to a message's rank, and the factor `recency`. */
+  signals: Signal[];
 }
 
 /**
@@ -3337,6 +3298,8 @@ export interface SearchRequest {
   limit?: number | undefined;
   /** How hits are found and ranked. Default: graph. */
   mode?: SearchModeInput | undefined;
+  /** Time, relevance and reranking. */
+  options?: SearchOptionsInput | undefined;
   /** The question, at most 16 KiB. */
   query?: string | undefined;
   /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
@@ -3354,6 +3317,8 @@ export interface SearchRequest {
 export interface SearchResponse {
   /** Best score first. */
   hits: SearchHit[];
+  /** There is no hit, or vectors were compared and no hit has a relevance of 0.25. */
+  nothing_relevant: boolean;
   /** Positions of the partitions that were read. */
   token?: SessionToken;
   /** The question exceeds the model's limit, so only its beginning was embedded. */
@@ -3432,6 +3397,8 @@ export interface SetProtectionRequest {
   is_protected?: boolean | undefined;
   /** Cypher's `id()` goes back, for good, to the 63 bits of a space from before 0.4. A restore of such a space sets it. */
   keeps_long_ids?: boolean | undefined;
+  /** The `moved_ids` of the space that is restored. They are added for good. */
+  moved_ids?: readonly string[] | undefined;
   /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
   scope?: string | undefined;
   /** Name of the space or branch. */
@@ -3558,6 +3525,8 @@ export interface SpaceProtection {
   has_short_ids: boolean;
   /** Whether a drop is refused. */
   is_protected: boolean;
+  /** The nodes and relationships that were given another `id()`, because an older one has theirs. */
+  moved_ids: string[];
 }
 
 /** The quota of a name. */
@@ -3620,7 +3589,7 @@ export interface SpreadEvent {
 /**
  * - SPREAD_MODE_UNSPECIFIED: Same as exact.
  * - SPREAD_MODE_EXACT: Hop by hop. The result does not depend on how the space is partitioned.
- * - SPREAD_MODE_ASYNC: Pushes the largest amounts first, without waiting for each hop, and reports error bounds.
+ * - SPREAD_MODE_ASYNC: Nodes pass activation on without waiting for each other, and the result has error bounds.
  */
 export type SpreadModeInput = "SPREAD_MODE_UNSPECIFIED" | "SPREAD_MODE_EXACT" | "SPREAD_MODE_ASYNC" | "unspecified" | "exact" | "async";
 
@@ -3631,7 +3600,7 @@ export interface SpreadRequest {
   cut_off?: number | undefined;
   /** Share of a memory's activation that it passes on, from 0 to 1. Absent: 0.5. */
   decay?: number | undefined;
-  /** Which way activation travels along associations. Default: out. The others need exact mode and every partition. A node of release 0.1 ignores this field: check `direction` in the result. */
+  /** Which way activation travels along associations. Default: out. The others need exact mode and every partition. */
   direction?: NeighborsRequestDirectionInput | undefined;
   /** Decay of weights for this query. Absent: that of the space. Without a law: none. */
   edge_decay?: DecayInput | undefined;

@@ -20,8 +20,8 @@ export type Fields<M extends keyof Methods, Given extends string = never> = Omit
   "space" | "scope" | Given
 >;
 
-export type SearchOptions = Fields<"Retrieval/Search", "query" | "options"> & api.SearchOptionsInput;
-export type ContextOptions = Fields<"Retrieval/Context", "query" | "options"> & api.SearchOptionsInput;
+export type SearchOptions = Fields<"Text/Search", "query" | "options"> & api.SearchOptionsInput;
+export type ContextOptions = Fields<"Text/Context", "query" | "options"> & api.SearchOptionsInput;
 
 /** A space, a branch or a scope. Options and results have the fields of the API, under its names. */
 export class Space {
@@ -82,14 +82,14 @@ export class Space {
   }
 
   /** Finds the memories that answer a question, by meaning, keywords and associations. */
-  search(query: string, options: SearchOptions = {}): Promise<api.RetrievalResponse> {
+  search(query: string, options: SearchOptions = {}): Promise<api.SearchResponse> {
     const with_content = options.with_content ?? true;
-    return this.call("Retrieval/Search", { ...nestOptions(options), with_content, query });
+    return this.call("Text/Search", { ...nestOptions(options), with_content, query });
   }
 
   /** Packs the results of a search into one text of at most `tokens` tokens. */
-  context(query: string, options: ContextOptions = {}): Promise<api.RetrievalContextResponse> {
-    return this.call("Retrieval/Context", { ...nestOptions(options), query });
+  context(query: string, options: ContextOptions = {}): Promise<api.ContextResponse> {
+    return this.call("Text/Context", { ...nestOptions(options), query });
   }
 
   /**
@@ -175,8 +175,7 @@ export class Space {
 
   /** Removes a memory or a document with all its associations, and returns whether it existed. */
   async forget(id: string, options: Fields<"Memories/Forget", "id"> = {}): Promise<boolean> {
-    const method = options.purge ? "Edits/ForgetAndDetach" : "Memories/Forget";
-    return (await this.call(method, { ...options, id })).existed;
+    return (await this.call("Memories/Forget", { ...options, id })).existed;
   }
 
   /** Removes the memories that pass a filter, and returns their number. It is not atomic, and is safe to repeat. */

@@ -317,7 +317,7 @@ impl Reader {
                 score: best.find(|it| it.0 == found.memory.id.hash())?.1,
                 id: document::hit_id(&found.memory).unwrap_or_else(|| found.memory.id.to_string()),
                 memory: Some(memory_to_api(&found.memory, None)),
-                explanation: None,
+                ..Default::default()
             })
         };
         Ok(read.into_iter().filter_map(hit).collect())

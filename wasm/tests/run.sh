@@ -15,7 +15,7 @@ engram space create words --dimension 384 --keywords
 engram import words --memories $sample/memories.jsonl --embeddings $sample/embeddings.f16.npy --edges $sample/edges.jsonl
 engram remember words --id '<b>markup</b>' '<img src=x> zzmarkup'
 engram pack words "$files/words.pack"
-cp -r ../../crates/pack "$files/source"
+cp -r ../../crates/node/pack "$files/source"
 engram code index "$files/source" --space code --embedder none
 engram pack code "$files/code.pack"
 

@@ -11,9 +11,9 @@ use clap::Parser;
 use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::program::{self, Nodes};
 use engram_client::{Client, types as v1};
-use engram_node::harness::ledger::Writers;
-use engram_node::harness::wait::until;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_demo::harness::ledger::Writers;
+use engram_demo::harness::wait::until;
 use serde::Serialize;
 
 const SPACE: &str = "failover";

@@ -13,7 +13,7 @@ async fn main() -> anyhow::Result<()> {
     let [directory, space] = arguments
         .as_array()
         .context("usage: filter_local DIR SPACE")?;
-    let clock = engram_node::os::seams(RocksOptions::default()).clock;
+    let clock = engram_cluster::os::seams(RocksOptions::default()).clock;
     let database = Box::pin(engram_node::open(directory)).await?;
     let space = database.space(space);
     for line in std::io::stdin().lines() {

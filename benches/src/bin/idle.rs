@@ -13,9 +13,9 @@ use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::processor;
 use engram_benches::program::{self, Nodes};
 use engram_client::{Client, types as v1};
-use engram_node::harness::processes::LocalCluster;
-use engram_node::harness::wait::until;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_demo::harness::processes::LocalCluster;
+use engram_demo::harness::wait::until;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 

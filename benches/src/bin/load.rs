@@ -101,7 +101,8 @@ fn push(loader: &mut Loader, arguments: &Arguments) -> Result<f64> {
         let end = arguments.memories.min(next + ROWS_AT_ONCE as u64);
         let rows: Vec<Remember> = (next..end).map(memory).collect::<Result<_>>()?;
         let before = seconds()?;
-        rows.into_iter().try_for_each(|row| loader.memory(row))?;
+        rows.into_iter()
+            .try_for_each(|row| loader.memory(row, &[], None))?;
         took += seconds()? - before;
         next = end;
     }
@@ -118,13 +119,16 @@ fn push(loader: &mut Loader, arguments: &Arguments) -> Result<f64> {
         }
         let before = seconds()?;
         for (from, to, weight) in &rows {
-            loader.edge(LoadEdge {
-                from,
-                to,
-                relation: "r",
-                weight: *weight,
-                confidence: Unit::ONE,
-            })?;
+            loader.edge(
+                LoadEdge {
+                    from,
+                    to,
+                    relation: "r",
+                    weight: *weight,
+                    confidence: Unit::ONE,
+                },
+                Default::default(),
+            )?;
         }
         took += seconds()? - before;
     }

@@ -12,7 +12,7 @@ use engram_benches::program::{self, Nodes};
 use engram_benches::report::{self, Figure};
 use engram_benches::spaces::{self, BATCH, LIMIT};
 use engram_client::{SpaceClient, types as v1};
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 use futures::future::{try_join, try_join_all};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

@@ -16,13 +16,16 @@ use clap::Parser;
 use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::program;
 use engram_client::{Client, SpaceClient, types as v1};
+use engram_cluster::seams::Clock;
+use engram_cluster::seams::Seams;
 use engram_core::types::{Metric, SlotRange};
-use engram_node::cli::bulk::colocate::{Colocated, colocate};
-use engram_node::cli::bulk::jsonl::Embeddings;
-use engram_node::cli::bulk::load::{IN_FLIGHT_DEFAULT, Input, Loader, OnError};
-use engram_node::cli::bulk::progress::Progress;
-use engram_node::cli::bulk::rejects::Rejects;
-use engram_node::seams::{Clock, Seams};
+use engram_import_export::bulk::colocate::{Colocated, colocate};
+use engram_import_export::bulk::input::Input;
+use engram_import_export::bulk::load::{IN_FLIGHT_DEFAULT, Loader, OnError, Rules};
+use engram_import_export::bulk::rejects::Rejects;
+use engram_import_export::formats::jsonl::Embeddings;
+use engram_import_export::formats::source::Source;
+use engram_node::cli::progress::Progress;
 use serde::{Deserialize, Serialize};
 
 /// Of embeddings, which there are none of.
@@ -118,9 +121,10 @@ async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
         .await?;
     let space = client.space("spread-bench");
     let directory = std::env::temp_dir().join(format!("spread-bench-{}", std::process::id()));
+    let [memories, edges] = ["memories.jsonl", "edges.jsonl"].map(|it| args.data.join(it));
     let placed = colocate(
-        &args.data.join("memories.jsonl"),
-        &args.data.join("edges.jsonl"),
+        (&memories, Source::open(&memories)?),
+        (&edges, Source::open(&edges)?),
         &SlotRange::split_evenly(args.partitions),
         &directory,
     )?;
@@ -259,7 +263,10 @@ async fn load(
     [memories, edges]: &[PathBuf; 2],
     seams: &Seams,
 ) -> anyhow::Result<(u64, u64)> {
-    let input = Input::open(Some(memories), None, Some(edges))?;
+    let input = vec![
+        Input::memories(Source::open(memories)?, None),
+        Input::edges(Source::open(edges)?),
+    ];
     let loader = Loader {
         space: space.clone(),
         embeddings: Embeddings {
@@ -268,11 +275,11 @@ async fn load(
         },
         on_error: OnError::Stop,
         in_flight: IN_FLIGHT_DEFAULT,
-        progress: Progress::Hidden,
+        progress: Progress::Hidden.bars(),
         seams: seams.clone(),
     };
     let mut rejects = Rejects::new(std::env::temp_dir().join("spread-bench-rejected.jsonl"));
-    let loaded = loader.load(input, &mut rejects).await?;
+    let (loaded, _) = loader.load(input, &Rules::default(), &mut rejects).await?;
     Ok((loaded.memories, loaded.edges))
 }
 

@@ -10,8 +10,7 @@ use clap::Parser;
 use engram_benches::latency::Latencies;
 use engram_benches::program;
 use engram_client::{Client, types as v1};
-use engram_node::cli::bulk::jsonl::{EdgeLine, parse};
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 
 /// Spreads from memories of a graph.
 #[derive(Debug, Parser)]
@@ -32,6 +31,11 @@ struct Args {
     fan: u32,
 }
 
+#[derive(serde::Deserialize)]
+struct EdgeLine {
+    from: String,
+}
+
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     program::run(async |seams| measure(&args, seams).await)
@@ -47,7 +51,7 @@ async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
     let mut latencies = Latencies::new()?;
     let (mut activated, mut failed) = (0, 0);
     for line in file.lines().take(args.spreads) {
-        let edge: EdgeLine = parse(&line?).context("an association")?;
+        let edge: EdgeLine = serde_json::from_str(&line?).context("an association")?;
         let request = v1::SpreadRequest {
             seeds: vec![v1::Seed {
                 id: edge.from,

@@ -15,14 +15,17 @@ use clap::Parser;
 use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::program;
 use engram_client::{Client, SpaceClient, types as v1};
+use engram_cluster::seams::Clock;
+use engram_cluster::seams::Seams;
 use engram_core::types::Metric;
-use engram_node::cli::bulk::jsonl::Embeddings;
-use engram_node::cli::bulk::load::{IN_FLIGHT_DEFAULT, Input, Loader, OnError};
-use engram_node::cli::bulk::npy::NpyReader;
-use engram_node::cli::bulk::progress::Progress;
-use engram_node::cli::bulk::rejects::Rejects;
-use engram_node::harness::wait::until;
-use engram_node::seams::{Clock, Seams};
+use engram_demo::harness::wait::until;
+use engram_import_export::bulk::input::{Input, Rows};
+use engram_import_export::bulk::load::{IN_FLIGHT_DEFAULT, Loader, OnError, Rules};
+use engram_import_export::bulk::rejects::Rejects;
+use engram_import_export::formats::jsonl::Embeddings;
+use engram_import_export::formats::npy::NpyReader;
+use engram_import_export::formats::source::Source;
+use engram_node::cli::progress::Progress;
 use serde::{Deserialize, Serialize};
 
 /// Neighbours that are compared.
@@ -198,11 +201,12 @@ async fn import(
     };
     client.create_space(request).await?;
     let file = |name: &str| args.data.join(name);
-    let input = Input::open(
-        Some(&file("memories.jsonl")),
-        Some(&file("embeddings.f16.npy")),
-        Some(&file("edges.jsonl")),
-    )?;
+    let open = |name: &str| Source::open(&file(name));
+    let rows = Rows::new(open("embeddings.f16.npy")?)?;
+    let input = vec![
+        Input::memories(open("memories.jsonl")?, Some(rows)),
+        Input::edges(open("edges.jsonl")?),
+    ];
     let loader = Loader {
         space: client.space(&args.space),
         embeddings: Embeddings {
@@ -211,11 +215,11 @@ async fn import(
         },
         on_error: OnError::Stop,
         in_flight: IN_FLIGHT_DEFAULT,
-        progress: Progress::Shown,
+        progress: Progress::Shown.bars(),
         seams: seams.clone(),
     };
     let mut rejects = Rejects::new(PathBuf::from(format!("{}-rejected.jsonl", args.space)));
-    let loaded = loader.load(input, &mut rejects).await?;
+    let (loaded, _) = loader.load(input, &Rules::default(), &mut rejects).await?;
     let acknowledged = seams.clock.monotonic();
     let linked = async || {
         let partitions = client.partitions(Some(&args.space)).await.ok()?;

@@ -105,12 +105,6 @@ impl FileReference {
     pub fn to_json(&self) -> Value {
         json!({ "repository": self.repository, "path": self.path })
     }
-
-    /// Sets the memory's [`FILE_PROPERTY`].
-    pub fn attach_to(&self, memory: &mut v1::Memory) {
-        memory.properties.remove(FILE_PROPERTY);
-        (memory.values).insert(FILE_PROPERTY.to_owned(), self.to_json().into());
-    }
 }
 
 impl fmt::Display for FileReference {

@@ -116,10 +116,9 @@ fn a_memory_returns_the_reference_that_was_attached() {
     let mut memory = v1::Memory::default();
     let code = |memory: &v1::Memory| FileReference::of_memory(memory).unwrap_err().code;
     assert_eq!(code(&memory), "NO_FILE_REFERENCE");
-    let value = Some(v1::property_value::Value::Text("src/a.rs".into()));
-    (memory.properties).insert(FILE_PROPERTY.into(), v1::PropertyValue { value });
+    memory.set_property(FILE_PROPERTY, "src/a.rs");
     assert_eq!(code(&memory), "BAD_FILE_REFERENCE");
     let reference = FileReference::new(REPOSITORY, "src/a.rs").unwrap();
-    reference.attach_to(&mut memory);
+    memory.set_property(FILE_PROPERTY, reference.to_json());
     assert_eq!(FileReference::of_memory(&memory), Ok(reference));
 }

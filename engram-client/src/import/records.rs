@@ -13,10 +13,11 @@ use super::{BatchReport, Importer};
 use crate::error::Error;
 
 /// One batch.
-#[doc(hidden)]
 pub enum Records {
     Memories(Vec<v1::Memory>),
     Edges(Vec<v1::ImportEdge>),
+    /// Memories and associations that `engram_types::rows` has packed.
+    Rows(bytes::Bytes),
     /// Records with their own timestamps, as in a backup. Those that exist are left unchanged.
     Chunk(bytes::Bytes),
     /// The same, but a record that breaks a constraint is rejected.
@@ -28,7 +29,6 @@ pub enum Records {
 
 /// Collects items into batches. A batch ends at `items_max` items, or with the item that brings its
 /// weight to `target`. No batch is empty.
-#[doc(hidden)]
 pub struct Batcher<T> {
     items: Vec<T>,
     weight: u64,
@@ -77,7 +77,6 @@ impl<T> Batcher<T> {
 }
 
 /// Cuts `items` into batches by their weight alone.
-#[doc(hidden)]
 pub fn batches<T>(
     items: impl IntoIterator<Item = T>,
     target: u64,
@@ -91,7 +90,6 @@ pub fn batches<T>(
 impl Importer {
     /// Sends all batches of `source`, and passes their reports to `accept` in order. Stops at the
     /// first error; `failed` converts those of the cluster.
-    #[doc(hidden)]
     pub async fn load<E>(
         &mut self,
         source: impl Stream<Item = Result<Records, E>>,
@@ -108,7 +106,6 @@ impl Importer {
     }
 
     /// Sends one batch and waits for its report. No other batch may be unanswered.
-    #[doc(hidden)]
     pub async fn store(&mut self, records: Records) -> Result<BatchReport, Error> {
         let mut reports = self.send_records(records).await?;
         reports.extend(self.finish().await?);
@@ -117,7 +114,6 @@ impl Importer {
 
     /// As [`Self::send`]. The stream cannot carry edge writes and updates, whose order matters, so
     /// each such batch is a call of its own, made once all earlier batches are answered.
-    #[doc(hidden)]
     pub fn send_records(
         &mut self,
         records: Records,
@@ -126,6 +122,13 @@ impl Importer {
             let (mut reports, ack) = match records {
                 Records::Memories(memories) => return self.send(memories, Vec::new()).await,
                 Records::Edges(edges) => return self.send(Vec::new(), edges).await,
+                Records::Rows(packed_rows) => {
+                    let batch = v1::ImportBatch {
+                        packed_rows,
+                        ..Default::default()
+                    };
+                    return self.send_batch(batch).await;
+                }
                 Records::Chunk(chunk) => return self.send_chunk(chunk).await,
                 Records::CheckedChunk(chunk) => {
                     let batch = v1::ImportBatch {

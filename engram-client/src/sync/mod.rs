@@ -47,7 +47,7 @@ pub enum SyncProgress {
 }
 
 /// What a sync did.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct SyncReport {
     /// Versions of memories that the hub accepted.

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub use centroid::{Centroid, confidence};
 pub use linkage::group;
 pub use plan::{Episode, Plan, Semantic, committed_runs, is_committed, plan};
-pub use record::{Member, Record, derived_from};
+pub use record::{Member, Record};
 
 use crate::types::{Unit, Value};
 

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::{SEMANTIC_PREFIX, canonical, digest};
-use crate::derivation::{DOCUMENTS, EPISODE_LABELS, EPISODES, semantic_filters};
+use crate::derivation::{DOCUMENTS, EPISODE_LABELS, EPISODES};
 use crate::scope::{Scope, id_in, split_id};
 use crate::types::{HashSlot, MemoryId, Value, Values};
 
@@ -99,7 +99,6 @@ impl Record {
     /// The id of the semantic memory that replaces the one with this record and this id. It has the same
     /// hash slot.
     #[must_use]
-    #[doc(hidden)]
     pub fn successor_id(&self, predecessor: &str) -> MemoryId {
         let id = self.unstaged().id_after(predecessor);
         let id = id_in(Scope::of_id(predecessor).as_ref(), id);
@@ -117,7 +116,6 @@ impl Record {
 
     /// The record of a successor that is not settled yet. No run takes it for its own plan.
     #[must_use]
-    #[doc(hidden)]
     pub fn all_staged(&self) -> Self {
         Self {
             settled: Vec::new(),
@@ -321,10 +319,4 @@ impl Record {
             rest: hex(rest)?,
         })
     }
-}
-
-/// Filters that together match the semantic memories of these episodes and documents.
-#[must_use]
-pub fn derived_from<'a>(ids: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    semantic_filters(ids)
 }

@@ -209,7 +209,9 @@ fn equal_numbers_are_one_owner() {
 #[test]
 fn any_ids_fit_into_filters() {
     let ids = ["\"".repeat(512), "\u{1}".repeat(512), "it's".into()];
-    for filter in derived_from(ids.iter().cycle().take(30).map(String::as_str)) {
+    for filter in
+        crate::derivation::semantic_filters(ids.iter().cycle().take(30).map(String::as_str))
+    {
         Filter::parse(&filter).unwrap();
     }
 }

@@ -16,13 +16,14 @@ mod sorted_map;
 mod state;
 mod value;
 
-#[doc(hidden)]
 pub use engram_types::edges::decayed;
 pub use engram_types::edges::{EdgeValue, SOURCE, as_written, check_properties, decay_factor};
 pub(crate) use properties::Properties;
-pub use record::{EdgeRecord, RecordError, digest, put_record};
+pub(crate) use record::RecordError;
+pub use record::{EdgeRecord, digest, put_record};
 pub(crate) use record::{ValueReader, put_encoded_record};
-pub use state::{Base, Conflict, Contribution, EdgeState, Effect, FoldMark, Removal};
+pub use state::{Base, Conflict, Contribution, Effect, Removal};
+pub(crate) use state::{EdgeState, FoldMark};
 pub use value::visible;
 
 #[cfg(test)]

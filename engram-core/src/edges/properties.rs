@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use super::SOURCE;
 use super::sorted_map::SortedMap;
+use crate::migrate::Rule;
 use crate::types::{EdgeContext, Release, Sequence, Value, Values};
 
 /// Each value with the sequence of the command that wrote it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Properties(SortedMap<String, (Sequence, Value)>);
 
-/// Release 0.3 takes `-0.0` for `0.0`.
 fn is_unchanged(before: &Value, after: &Value, release: Release) -> bool {
-    match release >= Release::FOURTH {
+    match Rule::SignedZeros.holds_in(release) {
         true => before.is_identical(after),
         false => before == after,
     }
@@ -35,7 +35,7 @@ impl Properties {
     }
 
     /// As [`Self::inherited`], of its own values.
-    pub fn into_inherited(mut self) -> Self {
+    pub(crate) fn into_inherited(mut self) -> Self {
         self.0.values_mut().for_each(|it| it.0 = Sequence(0));
         self
     }
@@ -50,7 +50,7 @@ impl Properties {
         )
     }
 
-    pub fn is_inherited(&self) -> bool {
+    pub(crate) fn is_inherited(&self) -> bool {
         self.0.values().all(|(written, _)| *written == Sequence(0))
     }
 
@@ -80,7 +80,7 @@ impl Properties {
         Self(entries.collect())
     }
 
-    pub fn has_values_of(&self, other: &Self, release: Release) -> bool {
+    pub(crate) fn has_values_of(&self, other: &Self, release: Release) -> bool {
         self.0.len() == other.0.len()
             && self
                 .iter()
@@ -89,7 +89,7 @@ impl Properties {
     }
 
     /// Deletes the keys that a removal with this context has seen.
-    pub fn remove_seen(&mut self, context: &EdgeContext) {
+    pub(crate) fn remove_seen(&mut self, context: &EdgeContext) {
         self.0.retain(|_, (written, _)| *written > context.sequence);
     }
 
@@ -102,7 +102,10 @@ impl Properties {
     }
 
     /// The properties that `other` lacks, or has with another value.
-    pub fn not_in<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (&'a String, &'a Value)> {
+    pub(crate) fn not_in<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = (&'a String, &'a Value)> {
         self.iter()
             .filter(move |(key, value)| other.0.get(*key).is_none_or(|it| it.1 != **value))
     }

@@ -148,7 +148,8 @@ impl EdgeState {
     }
 
     /// Removals that may still meet what they cover.
-    pub fn pending_removals(&self) -> impl Iterator<Item = (&Dot, &Removal)> {
+    #[cfg(test)]
+    pub(crate) fn pending_removals(&self) -> impl Iterator<Item = (&Dot, &Removal)> {
         self.removals.iter()
     }
 
@@ -158,7 +159,7 @@ impl EdgeState {
     }
 
     /// Applies a contribution at the log. Twins are kept; which of them counts is decided at read.
-    pub fn apply_contribution(&mut self, dot: Dot, contribution: Contribution) -> Effect {
+    pub(crate) fn apply_contribution(&mut self, dot: Dot, contribution: Contribution) -> Effect {
         let removed = self
             .removals
             .values()
@@ -197,7 +198,7 @@ impl EdgeState {
 
     /// Applies a removal at the log. It removes what its context covers and nothing else, and is
     /// kept while `log_context` does not cover that context.
-    pub fn apply_removal(
+    pub(crate) fn apply_removal(
         &mut self,
         dot: Dot,
         removal: Removal,
@@ -291,46 +292,6 @@ impl EdgeState {
         self.removals
             .retain(|_, removal| !covers_context(log_context, &removal.context));
         self.removals.len() < before
-    }
-
-    /// The least state that holds what both hold, each seen in its context: commutative,
-    /// associative, idempotent. Both belong to one edge and one log; a base is one dot among
-    /// others here, and only the log decides whether a removal covers it.
-    pub fn join(&mut self, context: &EdgeContext, other: &Self, other_context: &EdgeContext) {
-        // What one side has seen and no longer holds was removed or folded there.
-        self.contributions
-            .retain(|dot, _| other.contributions.contains_key(dot) || !other_context.covers(dot));
-        for (dot, contribution) in other.contributions.iter() {
-            if !context.covers(dot) {
-                self.contributions.insert(*dot, *contribution);
-            }
-        }
-        self.join_base(context, other, other_context);
-        for (dot, removal) in &other.removals {
-            self.removals.entry(*dot).or_insert_with(|| removal.clone());
-        }
-        for removal in self.removals.values() {
-            self.contributions
-                .retain(|dot, _| !removal.context.covers(dot));
-        }
-        let mut joined = context.clone();
-        joined.join(other_context);
-        self.prune(&joined);
-    }
-
-    fn join_base(&mut self, context: &EdgeContext, other: &Self, other_context: &EdgeContext) {
-        let other_dot = other.base.as_ref().map(Base::dot);
-        if let Some(base) = &self.base
-            && other_dot != Some(base.dot())
-            && other_context.covers(&base.dot())
-        {
-            self.base = None;
-        }
-        if let Some(base) = &other.base
-            && !context.covers(&base.dot())
-        {
-            self.base = Some(base.clone());
-        }
     }
 
     /// Takes the sums of a backup as the base of an edge of which nothing is known; true when it did.
@@ -492,7 +453,7 @@ impl Base {
 
     /// Whether a removal with this context removes the base.
     #[must_use]
-    pub fn is_covered_by(&self, context: &EdgeContext) -> bool {
+    pub(crate) fn is_covered_by(&self, context: &EdgeContext) -> bool {
         context.sequence >= self.frontier()
     }
 

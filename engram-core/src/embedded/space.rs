@@ -133,7 +133,12 @@ impl Space {
     /// # Errors
     /// See [`WriteError`].
     pub fn remember(&self, memory: NewMemory) -> Result<Remembered, WriteError> {
-        check_parts(&memory.content, &memory.labels, &memory.properties)?;
+        check_parts(
+            &memory.content,
+            &memory.labels,
+            &memory.properties,
+            &Default::default(),
+        )?;
         let actual = memory.edges.len();
         if actual > limits::EDGES_PER_REMEMBER_MAX {
             return Err(NewMemoryError::TooManyEdges { actual }.into());

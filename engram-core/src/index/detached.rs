@@ -69,7 +69,6 @@ pub trait Nodes: Sync {
 
 impl PartitionIndex {
     /// Of an index in which no vector has died and no job waits.
-    #[doc(hidden)]
     #[must_use]
     pub fn head(&self) -> GraphHead {
         let graph = self.serving();
@@ -81,7 +80,6 @@ impl PartitionIndex {
     }
 
     /// The [`Node::row`] of a slot, and its lists from level 0 up.
-    #[doc(hidden)]
     #[must_use]
     pub fn detach(&self, slot: u32) -> (Vec<u8>, Vec<Vec<u32>>) {
         let graph = self.serving();

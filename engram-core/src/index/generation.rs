@@ -58,7 +58,7 @@ impl Generation {
 
     /// Slots that the base takes.
     #[must_use]
-    pub fn base_len(&self) -> u64 {
+    pub(crate) fn base_len(&self) -> u64 {
         self.base.len()
     }
 

@@ -55,12 +55,6 @@ pub struct Job {
 }
 
 impl Job {
-    /// Generation that it belongs to.
-    #[must_use]
-    pub fn generation(&self) -> u64 {
-        self.graph.generation.number
-    }
-
     /// Slots that it links.
     #[must_use]
     pub fn slots(&self) -> u32 {

@@ -19,7 +19,6 @@ mod checkpoint;
 mod chunked;
 mod codes;
 mod crew;
-#[doc(hidden)]
 pub mod detached;
 mod generation;
 mod graph;
@@ -49,14 +48,14 @@ use std::fmt;
 pub(crate) use checkpoint::{PinnedIndex, Stored};
 pub(crate) use crew::gather;
 pub use crew::{Alone, Crew};
-pub use generation::{Generation, GenerationError};
+pub use generation::Generation;
 pub(crate) use graph::fixed::FixedGraph;
 pub(crate) use lent::LentVectors;
 pub use link::{Job, LinkedWindow};
 pub use partition::PartitionIndex;
 pub use rebuild::{RebuildError, Rebuilt, SnapshotUse};
 pub(crate) use search::Ask;
-pub use snapshot::SnapshotError;
+pub(crate) use snapshot::SnapshotError;
 
 use crate::kernel::Kernel;
 pub use crate::limits::WINDOW_SLOTS_MAX;
@@ -70,18 +69,18 @@ pub const DEFAULT_EFFORT: usize = 96;
 /// model has few vectors and is about walks.
 pub const SCAN_LIVE_MAX: usize = if cfg!(feature = "model") { 8 } else { 1_000 };
 /// A generation with fewer slots is never replaced.
-pub const GENERATION_SLOTS_MIN: u32 = 1_024;
+pub(crate) const GENERATION_SLOTS_MIN: u32 = 1_024;
 /// Share of dead slots, in percent, at which a generation is replaced.
-pub const GENERATION_DEAD_PERCENT: u32 = 15;
+pub(crate) const GENERATION_DEAD_PERCENT: u32 = 15;
 /// From so many slots on, a purge keeps the generation and stores its links. A smaller one is quickly linked anew.
 pub(crate) const STAND_IN_SLOTS_MIN: Limit<u64> = crate::planted::limit(16_384, 12);
 /// Generations that an index holds at most: the one that serves, the one that takes over next, and
 /// the newest. One that began between these is left out here: its digests are not known, no more.
-pub const GENERATIONS_HELD_MAX: usize = 3;
+pub(crate) const GENERATIONS_HELD_MAX: usize = 3;
 /// With n slots sealed, the next window takes n / 16 of them, within its bounds.
 pub const WINDOW_DIVISOR: u32 = 16;
 /// Slots of one generation.
-pub const SLOTS_MAX: u32 = 1 << 31;
+pub(crate) const SLOTS_MAX: u32 = 1 << 31;
 
 /// A stored embedding, numbered from 0 per partition in the order of the log; never reused.
 #[derive(
@@ -90,12 +89,7 @@ pub const SLOTS_MAX: u32 = 1 << 31;
 #[serde(transparent)]
 pub struct VectorId(pub u64);
 
-impl VectorId {
-    #[must_use]
-    pub fn next(self) -> Self {
-        Self(self.0 + 1)
-    }
-}
+impl VectorId {}
 
 impl fmt::Display for VectorId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

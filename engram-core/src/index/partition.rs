@@ -380,7 +380,7 @@ impl PartitionIndex {
     /// The digest at a position, once its job is done. None also when the generation is not held
     /// here: dropped, or older than where a rebuild began.
     #[must_use]
-    pub fn digest_at(&self, position: IndexPosition) -> Option<TopologyDigest> {
+    pub(crate) fn digest_at(&self, position: IndexPosition) -> Option<TopologyDigest> {
         let graphs = self.graphs.load();
         let graph = graphs
             .iter()
@@ -423,13 +423,13 @@ impl PartitionIndex {
 
     /// The command after which the newest generation began.
     #[must_use]
-    pub fn newest_start(&self) -> Sequence {
+    pub(crate) fn newest_start(&self) -> Sequence {
         self.newest().generation.start
     }
 
     /// The command after which the serving generation began, if it has this number.
     #[must_use]
-    pub fn serving_start(&self, number: u64) -> Option<Sequence> {
+    pub(crate) fn serving_start(&self, number: u64) -> Option<Sequence> {
         let serving = self.serving();
         (serving.generation.number == number).then_some(serving.generation.start)
     }

@@ -59,23 +59,12 @@ pub enum RebuildError {
 impl PartitionIndex {
     /// Rebuilds the index of a partition at rest. `generations` are all that the partition keeps,
     /// ascending; `vectors` all stored ones, ascending; `deaths` all deaths. Without a usable
-    /// snapshot only the newest generation is built.
+    /// snapshot only the newest generation is built. `stored` are the links that stand for deleted vectors.
     ///
     /// # Errors
     /// When storage fails, or what it gives is not the state of a partition. A snapshot that is
     /// damaged or does not fit is no error: see [`Rebuilt::snapshot`].
     pub fn rebuild(
-        shape: IndexShape,
-        generations: Vec<Generation>,
-        vectors: &mut dyn Iterator<Item = Result<(VectorId, StoredVector), SourceError>>,
-        deaths: &mut dyn Iterator<Item = Result<(VectorId, Sequence), SourceError>>,
-        snapshot: Option<&mut dyn Read>,
-    ) -> Result<Rebuilt, RebuildError> {
-        Self::rebuild_with(shape, generations, vectors, deaths, (snapshot, None))
-    }
-
-    /// As [`Self::rebuild`]. `stored` are the links that stand for deleted vectors, if there are any.
-    pub(crate) fn rebuild_with(
         shape: IndexShape,
         generations: Vec<Generation>,
         vectors: &mut dyn Iterator<Item = Result<(VectorId, StoredVector), SourceError>>,

@@ -211,8 +211,14 @@ impl Partition {
         let mut bytes = snapshot;
         let snapshot = bytes.as_mut().map(|bytes| bytes as &mut dyn std::io::Read);
         let generations = self.generations.clone();
-        PartitionIndex::rebuild(shape, generations, &mut vectors, &mut deaths, snapshot)
-            .expect("the state of a partition")
+        PartitionIndex::rebuild(
+            shape,
+            generations,
+            &mut vectors,
+            &mut deaths,
+            (snapshot, None),
+        )
+        .expect("the state of a partition")
     }
 
     fn live(&self) -> BTreeSet<VectorId> {

@@ -137,7 +137,7 @@ impl Kernel {
     /// When the rows differ in length or are not padded.
     #[inline]
     #[must_use]
-    pub fn l2_squared(self, a: &[f32], b: &[f32]) -> f32 {
+    pub(crate) fn l2_squared(self, a: &[f32], b: &[f32]) -> f32 {
         assert_rows(a, b);
         match self.0 {
             Isa::Portable => portable::l2_squared(a, b),
@@ -206,7 +206,7 @@ impl Kernel {
     /// When the codes differ in length or are not padded.
     #[inline]
     #[must_use]
-    pub fn dot_codes(self, a: Signed<'_>, b: &[u8]) -> i32 {
+    pub(crate) fn dot_codes(self, a: Signed<'_>, b: &[u8]) -> i32 {
         assert_lanes(a.codes.len(), b.len());
         let biased = match self.0 {
             Isa::Portable => portable::dot_codes(a.codes, b),
@@ -231,7 +231,13 @@ impl Kernel {
     /// # Panics
     /// When the codes are not padded, the rows are shorter, or one is not there.
     #[inline]
-    pub fn dots_codes(self, a: Signed<'_>, rows: &Rows<u8>, numbers: &[u32], found: &mut Vec<i32>) {
+    pub(crate) fn dots_codes(
+        self,
+        a: Signed<'_>,
+        rows: &Rows<u8>,
+        numbers: &[u32],
+        found: &mut Vec<i32>,
+    ) {
         assert!(
             a.codes.len() <= rows.lanes() && a.codes.len().is_multiple_of(LANES),
             "{} codes against rows of {}",
@@ -257,7 +263,7 @@ impl Kernel {
 
 /// Signed codes, -127 to 127, with what their product with biased codes has too much.
 #[derive(Clone, Copy, Debug)]
-pub struct Signed<'a> {
+pub(crate) struct Signed<'a> {
     codes: &'a [i8],
     /// 128 times the sum of the codes.
     bias: i32,
@@ -265,7 +271,7 @@ pub struct Signed<'a> {
 
 /// Takes the bias off stored codes.
 #[must_use]
-pub fn unbiased(code: u8) -> i8 {
+pub(crate) fn unbiased(code: u8) -> i8 {
     code.wrapping_sub(CODE_BIAS).cast_signed()
 }
 
@@ -276,7 +282,7 @@ pub fn biased(code: i8) -> u8 {
 }
 
 /// What is added to a signed code to store it.
-pub const CODE_BIAS: u8 = 128;
+pub(crate) const CODE_BIAS: u8 = 128;
 
 impl<'a> Signed<'a> {
     #[must_use]
@@ -324,7 +330,7 @@ impl Distance {
     /// An integer with the same order.
     #[inline]
     #[must_use]
-    pub fn to_ordered(self) -> u32 {
+    pub(crate) fn to_ordered(self) -> u32 {
         let bits = self.0.to_bits();
         if bits & Self::SIGN == 0 {
             bits | Self::SIGN
@@ -336,7 +342,7 @@ impl Distance {
     /// The inverse of [`Self::to_ordered`].
     #[inline]
     #[must_use]
-    pub fn from_ordered(ordered: u32) -> Self {
+    pub(crate) fn from_ordered(ordered: u32) -> Self {
         let positive = ordered & Self::SIGN != 0;
         Self(f32::from_bits(if positive {
             ordered & !Self::SIGN

@@ -48,7 +48,7 @@ impl<T: Lane> Row<T> {
 
 impl<T: Lane> Row<T> {
     /// Becomes zeros, at least so many, in the memory it has.
-    pub fn set_zero(&mut self, lanes: usize) {
+    pub(crate) fn set_zero(&mut self, lanes: usize) {
         self.0.clear();
         self.0
             .resize(lanes.div_ceil(LANES), Block([T::default(); LANES]));

@@ -81,7 +81,7 @@ impl<T: Lane> Rows<T> {
 
     /// Rows of the base that are there.
     #[must_use]
-    pub fn base_len(&self) -> u32 {
+    pub(crate) fn base_len(&self) -> u32 {
         self.base.len()
     }
 
@@ -105,7 +105,7 @@ impl<T: Lane> Rows<T> {
     ///
     /// # Panics
     /// When the row has the wrong length.
-    pub fn push_base(&self, row: &[T]) {
+    pub(crate) fn push_base(&self, row: &[T]) {
         let number = self.base.push(row);
         assert!(number < self.split, "row {number} is beyond the base");
     }

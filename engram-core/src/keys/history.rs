@@ -158,7 +158,7 @@ impl Table {
     }
 
     /// The undo records of one name, by the commands after `after` and up to `until`.
-    pub fn undos(
+    pub(crate) fn undos(
         self,
         partition: PartitionId,
         name: &[u8],
@@ -173,7 +173,7 @@ impl Table {
     }
 
     /// The undo records of the names in [`Self::range`].
-    pub fn undo_range(
+    pub(crate) fn undo_range(
         self,
         partition: PartitionId,
         (start, end): (&[u8], Option<&[u8]>),
@@ -191,7 +191,7 @@ impl Table {
     }
 
     /// The undo records of a memory, or of the edges whose names begin with it.
-    pub fn undos_at(self, partition: PartitionId, memory: MemoryHash) -> KeyRange {
+    pub(crate) fn undos_at(self, partition: PartitionId, memory: MemoryHash) -> KeyRange {
         KeyRange::of_prefix(self.undo_prefix(partition, &memory.0))
     }
 }

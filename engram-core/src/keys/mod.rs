@@ -27,6 +27,7 @@
 //! metadata  02 p 13 sequence(8)                   what commands changed since the checkpoint (since 0.3)
 //! metadata  02 p 14 client(16) counter(8)         lock of a prepared transaction (since 0.4)
 //! metadata  02 p 15 client(16) counter(8)         its writes (since 0.4)
+//! metadata  either of these, piece(4)             the same for a further piece (since 0.5)
 //! metadata  02 p 16 client(16) counter(8)         decision to commit a transaction (since 0.4)
 //! metadata  02 p 17                               announcement of properties named `_id` (since 0.4)
 //! memories  p h                                   memory record
@@ -57,7 +58,7 @@ use crate::types::{
 
 pub(crate) use self::sections::Section;
 pub use self::sections::{partition_ranges, ranges_of};
-pub use engram_types::record::{BadRecord, decode, encode};
+pub use engram_types::record::{BadRecord, decode, encode, encoded_bytes};
 pub(crate) use engram_types::record::{decode_as, encode_as};
 
 /// First byte of every key of the program itself in the metadata family; 01 is a group's.
@@ -103,7 +104,7 @@ pub struct KeyRange {
 
 impl KeyRange {
     #[must_use]
-    pub fn of_prefix(prefix: Vec<u8>) -> Self {
+    pub(crate) fn of_prefix(prefix: Vec<u8>) -> Self {
         Self {
             end: prefix_end(&prefix),
             start: prefix,
@@ -179,7 +180,7 @@ pub(crate) fn directory_entry(partition: PartitionId, digest: u128) -> Vec<u8> {
 
 /// All metadata of all partitions of a store.
 #[must_use]
-pub fn all_partitions() -> KeyRange {
+pub(crate) fn all_partitions() -> KeyRange {
     KeyRange::of_prefix(vec![PARTITION])
 }
 
@@ -266,16 +267,22 @@ pub fn all_staged(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(metadata(partition, STAGED, &[]))
 }
 
-pub(crate) fn lock(partition: PartitionId, id: TransactionId) -> Vec<u8> {
-    metadata(partition, LOCK, &[&id.client.0, &id.counter.to_be_bytes()])
-}
-
-pub(crate) fn prepared(partition: PartitionId, id: TransactionId) -> Vec<u8> {
+fn of_piece(partition: PartitionId, tag: u8, id: TransactionId, piece: u32) -> Vec<u8> {
+    let number = piece.to_be_bytes();
+    let number = if piece == 0 { &[][..] } else { &number };
     metadata(
         partition,
-        PREPARED,
-        &[&id.client.0, &id.counter.to_be_bytes()],
+        tag,
+        &[&id.client.0, &id.counter.to_be_bytes(), number],
     )
+}
+
+pub(crate) fn lock(partition: PartitionId, id: TransactionId, piece: u32) -> Vec<u8> {
+    of_piece(partition, LOCK, id, piece)
+}
+
+pub(crate) fn prepared(partition: PartitionId, id: TransactionId, piece: u32) -> Vec<u8> {
+    of_piece(partition, PREPARED, id, piece)
 }
 
 pub(crate) fn decision(partition: PartitionId, id: TransactionId) -> Vec<u8> {
@@ -317,7 +324,7 @@ pub fn requests(partition: PartitionId) -> KeyRange {
 }
 
 #[must_use]
-pub fn requests_of(partition: PartitionId, client: ClientId) -> KeyRange {
+pub(crate) fn requests_of(partition: PartitionId, client: ClientId) -> KeyRange {
     KeyRange::of_prefix(metadata(partition, REQUEST, &[&client.0]))
 }
 
@@ -434,7 +441,7 @@ pub fn out_edges(partition: PartitionId, from: MemoryHash) -> KeyRange {
 }
 
 #[must_use]
-pub fn reverse_edge(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
+pub(crate) fn reverse_edge(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
     let mut bytes = Vec::new();
     put_reverse_edge(
         &mut bytes,
@@ -446,7 +453,7 @@ pub fn reverse_edge(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
 }
 
 /// As [`reverse_edge`], of its parts, in the place of what `key` holds.
-pub fn put_reverse_edge(
+pub(crate) fn put_reverse_edge(
     key: &mut Vec<u8>,
     partition: PartitionId,
     (from, to): (MemoryHash, MemoryHash),
@@ -461,7 +468,7 @@ pub fn in_edges(partition: PartitionId, to: MemoryHash) -> KeyRange {
 }
 
 #[must_use]
-pub fn all_reverse_edges(partition: PartitionId) -> KeyRange {
+pub(crate) fn all_reverse_edges(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(edges(partition, REVERSE, &[]))
 }
 
@@ -482,7 +489,8 @@ pub fn source_removals(partition: PartitionId, from: MemoryHash) -> Vec<u8> {
 }
 
 #[must_use]
-pub fn all_source_removals(partition: PartitionId) -> KeyRange {
+#[cfg(test)]
+pub(crate) fn all_source_removals(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(edges(partition, SOURCE_REMOVALS, &[]))
 }
 
@@ -497,37 +505,37 @@ pub fn edge_properties(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
 }
 
 #[must_use]
-pub fn all_edge_properties(partition: PartitionId) -> KeyRange {
+pub(crate) fn all_edge_properties(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(edges(partition, EDGE_PROPERTIES, &[]))
 }
 
 /// The last eight bytes of a key as a number: a vector id, a generation, a mark, a counter, a conflict.
 #[must_use]
-pub fn parse_number(key: &[u8]) -> Option<u64> {
+pub(crate) fn parse_number(key: &[u8]) -> Option<u64> {
     key.last_chunk::<8>()
         .map(|bytes| u64::from_be_bytes(*bytes))
 }
 
 /// The memory hash that ends a memory's key, or that of waiting removals.
 #[must_use]
-pub fn parse_hash(key: &[u8]) -> Option<MemoryHash> {
+pub(crate) fn parse_hash(key: &[u8]) -> Option<MemoryHash> {
     key.last_chunk::<16>().map(|bytes| MemoryHash(*bytes))
 }
 
 #[must_use]
-pub fn parse_client(key: &[u8]) -> Option<ClientId> {
+pub(crate) fn parse_client(key: &[u8]) -> Option<ClientId> {
     key.last_chunk::<16>().map(|bytes| ClientId(*bytes))
 }
 
 /// The client of a request's key.
 #[must_use]
-pub fn parse_request(key: &[u8]) -> Option<ClientId> {
+pub(crate) fn parse_request(key: &[u8]) -> Option<ClientId> {
     let (rest, _counter) = key.split_last_chunk::<8>()?;
     rest.last_chunk::<16>().map(|bytes| ClientId(*bytes))
 }
 
 #[must_use]
-pub fn parse_overlay(key: &[u8]) -> Option<OverlayDot> {
+pub(crate) fn parse_overlay(key: &[u8]) -> Option<OverlayDot> {
     let (rest, n) = key.split_last_chunk::<8>()?;
     let actor = ActorId(*rest.last_chunk::<16>()?);
     Some(OverlayDot {
@@ -569,7 +577,7 @@ pub fn parse_edge(key: &[u8]) -> Option<EdgeKey> {
 }
 
 #[must_use]
-pub fn parse_reverse_edge(key: &[u8]) -> Option<EdgeKey> {
+pub(crate) fn parse_reverse_edge(key: &[u8]) -> Option<EdgeKey> {
     let (to, from, relation) = parse_pair(key, REVERSE)?;
     Some(EdgeKey { from, to, relation })
 }

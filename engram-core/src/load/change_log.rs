@@ -4,6 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use engram_sort::Merge;
+
 use super::LOAD_SEQUENCE;
 use super::history::add_digest;
 use super::jobs::{LoadPart, Record, Source};
@@ -14,7 +16,6 @@ use crate::history::Subject;
 use crate::keys::{self, history::Table};
 use crate::partition::{ENTRIES_PER_RECORD, HASHES_POSITION, LogEntry, Numbered, loaded_changes};
 use crate::planted::Limit;
-use crate::sort::Merge;
 use crate::types::{ClientId, Hlc, MemoryHash, PartitionId, Relation};
 
 /// The loader holds 17 bytes for each memory that has a number. The log names later ones by their hashes.

@@ -7,12 +7,13 @@ use std::io;
 use engram_types::rows::{PackedProperties, append};
 use serde::Deserialize;
 
+use engram_sort::Merge;
+
 use super::jobs::{LoadPart, Record, Source};
 use super::{LOAD_SEQUENCE, LoadEdge, Loader};
 use crate::command::EvidenceSums;
 use crate::edges::{self, EdgeState, FoldMark, check_properties};
 use crate::partition::record_digest;
-use crate::sort::Merge;
 use crate::types::{Hlc, MemoryHash, PartitionId, Unit};
 use crate::{keys, planted};
 

@@ -3,13 +3,14 @@
 
 use std::io;
 
+use engram_sort::Merge;
+
 use super::LOAD_SEQUENCE;
 use super::edges::Observation;
 use super::jobs::{LoadPart, Record, Source};
 use crate::command::Load;
 use crate::keys::{self, history::Table};
 use crate::partition::{loaded_changes, loaded_undo, record_digest};
-use crate::sort::Merge;
 use crate::storage::{Family, Storage, StorageError};
 use crate::types::{ClientId, Hlc, MemoryHash, MemoryId, PartitionId};
 
@@ -18,7 +19,6 @@ use crate::types::{ClientId, Hlc, MemoryHash, MemoryId, PartitionId};
 ///
 /// # Errors
 /// When storage fails.
-#[doc(hidden)]
 pub fn dated(
     mut load: Load,
     (partition, writer): (PartitionId, ClientId),

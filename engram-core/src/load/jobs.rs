@@ -5,6 +5,8 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use engram_sort::Sorted;
+
 use super::Loader;
 use super::change_log::ChangeLog;
 use super::edges::{Edges, Properties, ReverseEdges};
@@ -13,7 +15,6 @@ use super::memories::{Memories, Vectors};
 use crate::command::{Load, LoadId};
 use crate::limits::TABLE_BYTES_MAX;
 use crate::planted;
-use crate::sort::Sorted;
 use crate::storage::{Family, Storage, StorageError, TableRef, TableUse};
 use crate::types::{ClientId, Hlc, PartitionId};
 
@@ -224,7 +225,6 @@ impl LoadJob {
     ///
     /// # Errors
     /// As [`Self::run`]. The job must not go on.
-    #[doc(hidden)]
     pub fn write_table(
         &mut self,
         storage: &dyn Storage,

@@ -2,12 +2,13 @@
 
 use std::io;
 
+use engram_sort::Merge;
+
 use super::jobs::{LoadPart, Record, Source};
 use super::{LOAD_SEQUENCE, Loader};
 use crate::command::Remember;
 use crate::index::VectorId;
 use crate::rows::PackedValue;
-use crate::sort::Merge;
 use crate::text::MemoryText;
 use crate::types::{Memory, MemoryHash, PartitionId};
 use crate::{keys, partition};

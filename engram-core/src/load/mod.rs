@@ -17,9 +17,10 @@ mod memories;
 
 use std::sync::Arc;
 
+use engram_sort::Sorter;
+
 use crate::command::{Expected, Remember};
 use crate::rows::{PackedProperties, PackedValue};
-use crate::sort::Sorter;
 use crate::storage::{Scratch, StorageError};
 use crate::text::MemoryText;
 use crate::types::{
@@ -27,7 +28,6 @@ use crate::types::{
 };
 
 pub use crate::partition::transfer::load::LOAD_SEQUENCE;
-#[doc(hidden)]
 pub use history::dated;
 pub use jobs::{LoadJob, LoadPart, SealedLoad};
 
@@ -50,8 +50,6 @@ pub enum LoadRefusal {
     Relation { name: String },
     #[error("memory {id} does not belong to the partition")]
     NotInPartition { id: String },
-    #[error("memory {id} has an embedding, which a bulk load does not support")]
-    Embedding { id: MemoryId },
     #[error("memory {id} has an expected version, which a bulk load does not support")]
     Expected { id: MemoryId },
     #[error("the rows of one partition need more than {bytes_max} bytes of memory")]
@@ -93,34 +91,20 @@ impl Loader {
         }
     }
 
-    /// Records the load in history as one write by `writer` (ADR 0059). Every replica must run 0.4.
+    /// Records the load in history as one write by `writer` (ADR 0059).
     /// A job then fails if a memory comes twice, because history would lack its earlier version.
-    #[doc(hidden)]
     #[must_use]
     pub fn recorded(self, writer: Option<ClientId>) -> Self {
         Self { writer, ..self }
     }
 
-    /// Takes a memory, in the place of an earlier one with its id, and the edges that it carries.
-    ///
-    /// # Errors
-    /// See [`LoadRefusal`]; edges that it carries may have been taken.
-    pub fn memory(&mut self, row: Remember) -> Result<(), LoadRefusal> {
-        if row.embedding.is_some() {
-            self.check_owner(row.id.as_str())?;
-            return Err(LoadRefusal::Embedding { id: row.id });
-        }
-        self.memory_with(row, &[], None)
-    }
-
-    /// As [`Self::memory`], with terms and an embedding. The caller has checked the embedding's dimension, and
-    /// normalised it if the metric needs that. Every replica must run 0.4.
+    /// Takes a memory, in the place of an earlier one with its id, and the edges that it carries. The caller has checked
+    /// the dimension of its embedding, and normalised it if the metric needs that.
     /// `properties` are from [`PackedProperties::checked_for_memory`], and empty if the row has its own.
     ///
     /// # Errors
-    /// As [`Self::memory`].
-    #[doc(hidden)]
-    pub fn memory_with(
+    /// See [`LoadRefusal`]; edges that it carries may have been taken.
+    pub fn memory(
         &mut self,
         row: Remember,
         properties: &[(&str, PackedValue<'_>)],
@@ -131,33 +115,27 @@ impl Loader {
             return Err(LoadRefusal::Expected { id: row.id });
         }
         for edge in &row.edges {
-            self.edge(LoadEdge {
-                from: row.id.as_str(),
-                to: edge.to.as_str(),
-                relation: edge.relation.as_str(),
-                weight: edge.weight,
-                confidence: edge.confidence,
-            })?;
+            self.edge(
+                LoadEdge {
+                    from: row.id.as_str(),
+                    to: edge.to.as_str(),
+                    relation: edge.relation.as_str(),
+                    weight: edge.weight,
+                    confidence: edge.confidence,
+                },
+                PackedProperties::default(),
+            )?;
         }
         self.check_room()?;
         self.push_memory(row, properties, text);
         Ok(())
     }
 
-    /// Takes one observation of an edge.
+    /// Takes one observation of an edge, with properties that the caller has checked.
     ///
     /// # Errors
     /// See [`LoadRefusal`]; nothing was taken.
-    pub fn edge(&mut self, edge: LoadEdge<'_>) -> Result<(), LoadRefusal> {
-        self.edge_with(edge, PackedProperties::default())
-    }
-
-    /// As [`Self::edge`], with properties that the caller has checked. Every replica must run 0.4.
-    ///
-    /// # Errors
-    /// See [`LoadRefusal`]; nothing was taken.
-    #[doc(hidden)]
-    pub fn edge_with(
+    pub fn edge(
         &mut self,
         edge: LoadEdge<'_>,
         properties: PackedProperties<'_>,
@@ -190,7 +168,6 @@ impl Loader {
     }
 
     /// The most memory that one job needs to read the spilled rows.
-    #[doc(hidden)]
     #[must_use]
     pub fn job_bytes(&self) -> usize {
         self.sorters().into_iter().map(Sorter::merge_bytes).sum()
@@ -200,7 +177,6 @@ impl Loader {
     ///
     /// # Errors
     /// When `scratch` fails.
-    #[doc(hidden)]
     pub fn spill(&mut self, scratch: &Arc<dyn Scratch>) -> Result<(), StorageError> {
         let mut sorters = [
             &mut self.memories,

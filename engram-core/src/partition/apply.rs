@@ -31,7 +31,7 @@ use crate::limits;
 use crate::planted;
 use crate::storage::{Batch, Draft, Durability, Family, Reader, StorageError};
 use crate::transaction::TransactionId;
-use crate::types::{EdgeContext, MarkId, PartitionId, Release, Sequence};
+use crate::types::{EdgeContext, MarkId, PartitionId, Sequence};
 
 /// The room that a batch takes at once, so that it is not copied while it grows.
 const OPS_PER_COMMAND: usize = 8;
@@ -112,7 +112,8 @@ impl Partition {
     }
 
     /// Applies consecutive writes, with `batch`, in one write to the storage. Each has the effect and the
-    /// answer that it would have alone.
+    /// answer that it would have alone. Where commands change many memories, a crew shares what does not depend on their
+    /// order: encoding and hashing the records, and updating the indexes.
     ///
     /// # Errors
     /// See [`ApplyError`]; nothing was applied, and the partition has to be opened again before it
@@ -120,16 +121,7 @@ impl Partition {
     ///
     /// # Durability
     /// Buffered, as for [`Self::apply`].
-    pub fn apply_run(&self, run: &[Logged<'_>], batch: Batch) -> Result<Vec<Applied>, ApplyError> {
-        self.apply_run_with(run, batch, &Alone)
-    }
-
-    /// As [`Self::apply_run`]. Where commands change many memories, a crew shares what does not depend on their order:
-    /// encoding and hashing the records, and updating the indexes.
-    ///
-    /// # Errors
-    /// As [`Self::apply_run`].
-    pub fn apply_run_with(
+    pub fn apply_run(
         &self,
         run: &[Logged<'_>],
         batch: Batch,
@@ -226,10 +218,10 @@ impl Partition {
             && let Some(holder) = step.lock_holder(evaluated)
             && !planted!("write-ignores-locks")
         {
-            effect = Effect::turned_back(OpOutcome::locked(holder));
+            effect = Effect::turned_back(OpOutcome::Locked(holder));
         }
         if matches!(effect.writes, Writes::Own) && step.lacks_announcement()? {
-            effect = Effect::turned_back(OpOutcome::UNANNOUNCED);
+            effect = Effect::turned_back(OpOutcome::Unannounced);
         }
         if matches!(effect.writes, Writes::Own)
             && let Some(unlisted) = self.unlisted_gain(&step, applier, command)
@@ -373,8 +365,6 @@ impl Partition {
             applier.journal.pending = None;
             return self.checkpoints.count(last.state.memories);
         }
-        // Earlier releases would neither delete nor purge the entries.
-        let batch = (applier.release >= Release::THIRD).then_some(batch);
         let states = (self.id, [&*published.state, &*last.state]);
         let takes_notes = (
             published.graph.takes_notes(),
@@ -406,7 +396,7 @@ impl Partition {
             .graph
             .note_targets(changes.graph_targets(), sequence);
         published.columns.note(changes.subjects());
-        published.declared.note(changes.subjects());
+        (published.declared).note(changes.subjects(), Some(&changes.indexed.attributes));
         if let Some(loading) = &changes.load {
             published.loaded = Some(loading.record);
             published.graph.let_go();

@@ -13,9 +13,11 @@ use crate::command::{
     InternalCommand, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write,
 };
 use crate::keys;
+use crate::migrate::Rule;
 use crate::planted;
 use crate::storage::StorageError;
-use crate::types::{Hlc, MarkId, Release};
+use crate::transaction::{Piece, Prepare};
+use crate::types::{Hlc, MarkId};
 
 /// What evaluating a command yields besides its step.
 #[derive(Default)]
@@ -53,7 +55,7 @@ impl Effect {
         Self::of(outcome, TableChange::default(), Writes::Own)
     }
 
-    pub fn turned_back(outcome: OpOutcome) -> Self {
+    pub(crate) fn turned_back(outcome: OpOutcome) -> Self {
         Self::of(outcome, TableChange::default(), Writes::Discarded)
     }
 }
@@ -67,8 +69,12 @@ impl Partition {
     ) -> Result<Effect, ApplyError> {
         let mut effect = Effect::default();
         match command {
-            _ if let Some((stamp, command)) = command.internal() => {
-                effect = self.evaluate_internal(step, (applier, unique), stamp, &command)?;
+            PartitionCommand::Internal { stamp, command } => {
+                effect = self.evaluate_internal(step, (applier, unique), *stamp, command)?;
+            }
+            PartitionCommand::Commit(commit) => {
+                let (outcome, table) = self.apply_commit(step, applier, commit)?;
+                effect = Effect::of(outcome, table, Writes::Own);
             }
             PartitionCommand::Create { .. } | PartitionCommand::CreateWithHistory { .. } => {
                 return Err(ApplyError::CreatedTwice { partition: self.id });
@@ -92,7 +98,7 @@ impl Partition {
             PartitionCommand::Renew => applier.renew(step),
             PartitionCommand::Reembed(command) => {
                 if let Some(holder) = step.model_holder(command) {
-                    effect = Effect::turned_back(OpOutcome::locked(holder));
+                    effect = Effect::turned_back(OpOutcome::Locked(holder));
                 } else if !step.follow_reembed(command)? {
                     effect = Effect::answer(OpOutcome::ModelChanging);
                 }
@@ -121,18 +127,9 @@ impl Partition {
                 step.set_codes(*codes, *map_index);
                 Effect::answer(OpOutcome::DONE)
             }
-            InternalCommand::Commit(commit) => {
-                let (outcome, table) = self.apply_commit(step, applier, commit)?;
-                Effect::of(outcome, table, Writes::Own)
-            }
-            InternalCommand::Prepare(prepare) => {
-                let mut entries = Vec::new();
-                let (outcome, table) = self.apply_prepare(step, applier, prepare, &mut entries)?;
-                let must_enter = outcome == OpOutcome::DONE && self.directory().is_open();
-                let mut effect = Effect::of(outcome, table, Writes::Nothing);
-                let entries = must_enter.then(|| OpOutcome::unclaimed(&keys::encode(&entries)));
-                effect.outcomes.extend(entries.map(|it| (1, it)));
-                effect
+            InternalCommand::Prepare(it) => self.evaluate_prepare(step, applier, (it, None))?,
+            InternalCommand::PreparePiece(it, piece) => {
+                self.evaluate_prepare(step, applier, (it, Some(*piece)))?
             }
             InternalCommand::Decide { id, commit } | InternalCommand::Resolve { id, commit } => {
                 let ended = self.end_transaction(step, applier, (*id, stamp), *commit)?;
@@ -144,7 +141,10 @@ impl Partition {
                     .applied
                     .map(Box::new)
                     .map_or(Writes::Nothing, Writes::Prepared);
-                Effect::of(outcome, ended.table, writes)
+                let mut effect = Effect::of(outcome, ended.table, writes);
+                let more = ended.has_more.then_some((1, OpOutcome::Locked(*id)));
+                effect.outcomes.extend(more);
+                effect
             }
             InternalCommand::DeleteDecisions(ids) => {
                 step.delete_decisions(ids)?;
@@ -163,12 +163,27 @@ impl Partition {
                 Effect::of(outcome, TableChange::default(), Writes::Nothing)
             }
             InternalCommand::Claimed(claimed) => {
-                if step.unlock(claimed.reservation)?.is_some() {
+                if step.unlock(claimed.reservation)? {
                     unique.clear(&claimed.verdicts);
                 }
                 apply_write(step, (&claimed.write, true), applier, unique)?
             }
         })
+    }
+
+    fn evaluate_prepare(
+        &self,
+        step: &mut Step<'_>,
+        applier: &Applier,
+        prepare: (&Prepare, Option<Piece>),
+    ) -> Result<Effect, StorageError> {
+        let mut entries = Vec::new();
+        let (outcome, table) = self.apply_prepare(step, applier, prepare, &mut entries)?;
+        let must_enter = outcome == OpOutcome::DONE && self.directory().is_open();
+        let mut effect = Effect::of(outcome, table, Writes::Nothing);
+        let entries = must_enter.then(|| OpOutcome::Unclaimed(keys::encode(&entries)));
+        effect.outcomes.extend(entries.map(|it| (1, it)));
+        Ok(effect)
     }
 
     /// The log's change is the one that counts; that this replica held another is an alarm.
@@ -224,13 +239,13 @@ fn apply_write(
                         Uniquely::Fine => apply_op(step, write, *index, op)?,
                         // The outcome is stored, so an entry of 0.4 must get the one of 0.4.
                         Uniquely::Rejected(Rejection::Constraint { expected, found })
-                            if step.release < Release::FIFTH =>
+                            if !Rule::ConstraintRejections.holds_in(step.release) =>
                         {
                             OpOutcome::Rejected(Rejection::VersionMismatch { expected, found })
                         }
                         Uniquely::Rejected(rejection) => OpOutcome::Rejected(rejection),
                         Uniquely::Locked(holder) => {
-                            return Ok(Effect::turned_back(OpOutcome::locked(holder)));
+                            return Ok(Effect::turned_back(OpOutcome::Locked(holder)));
                         }
                     };
                 known.record.note(*index, outcome.clone());

@@ -41,7 +41,6 @@ mod open;
 mod overlay;
 mod reads;
 mod records;
-#[doc(hidden)]
 pub mod shared;
 mod split;
 #[cfg(test)]
@@ -58,31 +57,27 @@ use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
 pub use apply::ApplyError;
-#[doc(hidden)]
 pub use changes::ChangePin;
-pub use checkpoint::CheckpointError;
-pub use checkpoint::cache::{CacheError, CacheKey, PartitionCache};
 pub use checkpoint::restore::{Restored, Verify};
 pub use history::{
-    AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, EarlierVersions, HistoryStatus,
-    MergeGrowth, MergedSide, PlanPage, RestorePin,
+    AddedEdge, ChangePage, ChangeQuery, DiffPlace, EarlierVersions, HistoryStatus, MergeGrowth,
+    MergedSide, PlanPage, RestorePin,
 };
 pub(crate) use history::{loaded_changes, loaded_undo};
-#[doc(hidden)]
 pub use indexes::columns::{
     CellOrder, ColumnView, EdgeSample, JoinedColumns, Name, PendingColumns,
 };
-#[doc(hidden)]
 pub use indexes::declared;
-pub use indexes::graph::{BuiltGraph, GraphError, GraphJob, InEdge};
-pub use maintenance::folding::{FoldPage, FoldScan, NumberedConflict};
+pub use indexes::graph::GraphJob;
+pub use maintenance::folding::{FoldScan, NumberedConflict};
 pub use maintenance::purges::DeadVectors;
 pub use maintenance::reembed::Unstaged;
 pub use maintenance::scrub::{Digests, MarkDigests, Scrub, Scrubbed};
 pub use maintenance::usage::Usage;
 pub use open::{OpenError, Opened, Parents, PartitionOptions};
+pub(crate) use overlay::OverlayStats;
+pub use overlay::delta_bytes;
 pub use overlay::local::{LocalChange, LocalError, ReceivedOverlay, ReplicaPosition};
-pub use overlay::{OverlayStats, delta_bytes};
 pub use reads::adjacency::{EdgeAges, PartitionAdjacency};
 pub use reads::compare::Compared;
 pub use reads::recall::{RecallHit, RecallQuery, Recalled, RecalledId};
@@ -90,31 +85,27 @@ pub use reads::search::Scored;
 pub use reads::search_edges::{Surroundings, VertexKind};
 pub use reads::select::{Counted, Listed, Selection};
 pub use reads::view::{
-    Direction, EdgePage, Found, FoundEdge, FoundMemory, MemoryPage, Neighbors, NeighborsQuery,
-    PartitionView, ReadError,
+    Direction, Found, FoundEdge, FoundMemory, Neighbors, NeighborsQuery, PartitionView, ReadError,
 };
-pub use records::ConflictRecord;
-#[doc(hidden)]
-pub use records::directory::{Directory, DirectoryEntry, DirectoryStage};
+pub use records::directory::{Directory, DirectoryStage};
 pub(crate) use records::history::{ENTRIES_PER_RECORD, Entry as LogEntry};
-#[doc(hidden)]
-pub use records::locks::{Decision, Lock, Locks, read_decisions};
+pub use records::locks::{Decision, Lock, Locks, Progress, read_decisions};
 pub(crate) use records::numbered::{HASHES_POSITION, Numbered};
 pub(crate) use records::packed::put_loaded_memory;
 pub use records::requests::RequestBounds;
-pub use records::stream::StreamError;
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
-#[doc(hidden)]
 pub use transaction::{
     Claim, ClaimAnswer, DirectoryStatus, Duplicate, DuplicateAnswer, DuplicateQuestion, Excerpt,
-    Excerpted, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor,
-    ScannedValues, Sought, Standing, StoredIds, StoredSchema, ValueHolders, WholeEdge, WholeMemory,
-    WholeRecord, home_slot,
+    Excerpted, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Intent,
+    Neighbor, NumberHolder, ScannedValues, SchemaAnswer, Sought, Standing, StoredIds, StoredSchema,
+    ValueHolders, WholeEdge, WholeMemory, WholeRecord, home_slot,
 };
 pub use transfer::backup::{BackupKey, BackupRecord, restore_op};
 pub use transfer::load::LoadState;
 pub(crate) use transfer::load::{loaded_vector, record_digest};
 pub use transfer::snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
+#[cfg(test)]
+pub(crate) use {indexes::graph::InEdge, records::stream::StreamError};
 
 use self::checkpoint::Checkpoints;
 use self::checkpoint::journal::Journal;
@@ -451,7 +442,7 @@ impl Partition {
 
     /// Memory that the attribute index takes.
     #[must_use]
-    pub fn attribute_bytes(&self) -> usize {
+    pub(crate) fn attribute_bytes(&self) -> usize {
         self.published.read().attributes.bytes()
     }
 
@@ -463,7 +454,6 @@ impl Partition {
     }
 
     /// Names the release whose rules apply the next commands (ADR 0015). It is the newest until then.
-    #[doc(hidden)]
     pub fn set_release(&self, release: crate::types::Release) {
         self.applier.lock().release = release;
     }
@@ -495,12 +485,6 @@ impl Partition {
     #[must_use]
     pub fn index_reach(&self) -> (usize, usize) {
         self.index.reachable()
-    }
-
-    /// Embeddings that are applied and not linked, so that every search scans them.
-    #[must_use]
-    pub fn index_tail(&self) -> u32 {
-        self.index.tail()
     }
 
     /// The part of [`Self::index_tail`] that writers have to wait for.

@@ -9,7 +9,6 @@ use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
 use super::checkpoint::Checkpoints;
-use super::checkpoint::cache::{CacheError, CacheKey, Fingerprint, PartitionCache};
 use super::checkpoint::journal::{Journal, vector_changes};
 use super::checkpoint::records::RecordIndexes;
 use super::checkpoint::restore::{Restored, Restoring, Verify};
@@ -69,25 +68,17 @@ pub enum OpenError {
     },
 }
 
-/// An open partition, and what became of its cache file and its checkpoint.
-#[non_exhaustive]
+/// An open partition, and what became of its checkpoint.
 pub struct Opened {
     pub partition: Arc<Partition>,
-    /// `None` when no file was read.
-    pub cache: Option<Result<CacheKey, CacheError>>,
     pub checkpoint: Restored,
 }
 
 /// What saves a partition that opens from deriving its indexes.
-#[derive(Default)]
 struct Sources<'a> {
     checkpoint: Option<(&'a dyn Files, Verify)>,
     links: Option<&'a mut dyn Read>,
-    cache: Option<&'a mut dyn Read>,
 }
-
-/// What became of the sources.
-type Used = (Option<Result<CacheKey, CacheError>>, Restored);
 
 impl Partition {
     /// Whether storage holds the partition, whole or half installed.
@@ -246,23 +237,15 @@ impl Partition {
         id: PartitionId,
         index_snapshot: Option<&mut dyn Read>,
     ) -> Result<Arc<Self>, OpenError> {
-        Self::open_with(storage, id, index_snapshot, PartitionOptions::default())
+        Self::open_among(
+            storage,
+            id,
+            index_snapshot,
+            (PartitionOptions::default(), &|_| None),
+        )
     }
 
-    /// As [`Self::open`], with other options than the default.
-    ///
-    /// # Errors
-    /// See [`OpenError`].
-    pub fn open_with(
-        storage: Arc<dyn Storage>,
-        id: PartitionId,
-        index_snapshot: Option<&mut dyn Read>,
-        options: PartitionOptions,
-    ) -> Result<Arc<Self>, OpenError> {
-        Self::open_among(storage, id, index_snapshot, (options, &|_| None))
-    }
-
-    /// As [`Self::open_with`]. A branch needs its parent from `parents`, and is incomplete without it.
+    /// As [`Self::open`], with options. A branch needs its parent from `parents`, and is incomplete without it.
     ///
     /// # Errors
     /// See [`OpenError`].
@@ -272,27 +255,11 @@ impl Partition {
         index_snapshot: Option<&mut dyn Read>,
         among: (PartitionOptions, Parents<'_>),
     ) -> Result<Arc<Self>, OpenError> {
-        Ok(Self::open_cached(storage, id, index_snapshot, None, among)?.partition)
-    }
-
-    /// As [`Self::open_among`]. The attribute index, the keyword index and the arrays come from `cache`, a file that
-    /// [`PartitionCache::write_to`] wrote, if it is intact and of the same records.
-    ///
-    /// # Errors
-    /// See [`OpenError`]. An unusable file is no error.
-    pub fn open_cached(
-        storage: Arc<dyn Storage>,
-        id: PartitionId,
-        index_snapshot: Option<&mut dyn Read>,
-        cache: Option<&mut dyn Read>,
-        among: (PartitionOptions, Parents<'_>),
-    ) -> Result<Opened, OpenError> {
         let sources = Sources {
+            checkpoint: None,
             links: index_snapshot.map(|it| it as &mut dyn Read),
-            cache: cache.map(|it| it as &mut dyn Read),
-            ..Sources::default()
         };
-        Self::open_from(storage, id, sources, among)
+        Ok(Self::open_from(storage, id, sources, among)?.partition)
     }
 
     /// As [`Self::open_among`]. The indexes come from the files that [`Self::checkpoint`] wrote, as far as they fit,
@@ -311,7 +278,6 @@ impl Partition {
         let sources = Sources {
             checkpoint: Some((files, verify)),
             links: index_snapshot.map(|it| it as &mut dyn Read),
-            cache: None,
         };
         let opened = Self::open_from(storage, id, sources, among)?;
         opened.partition.checkpoints.remove_unused(files);
@@ -327,7 +293,7 @@ impl Partition {
         super::maintenance::switch::finish(&*storage, id)?;
         Self::sweep_unfinished_vectors(&*storage, id)?;
         let view = storage.view();
-        let (mut partition, (cache, checkpoint)) =
+        let (mut partition, checkpoint) =
             Self::load(storage, &*view, id, sources, (options, parents))?;
         let settings = Arc::clone(&partition.applier.get_mut().history.settings);
         if let Some(fork) = settings.fork {
@@ -351,7 +317,6 @@ impl Partition {
         partition.sweep_unfinished_load()?;
         Ok(Opened {
             partition,
-            cache,
             checkpoint,
         })
     }
@@ -408,7 +373,7 @@ impl Applier {
             reembed: Arc::default(),
             history,
             journal: Journal::default(),
-            release: crate::types::Release::THIRD,
+            release: crate::types::Release::CURRENT,
             is_ahead: false,
         }
     }
@@ -562,7 +527,7 @@ impl Partition {
         id: PartitionId,
         sources: Sources<'_>,
         (options, parents): (PartitionOptions, Parents<'_>),
-    ) -> Result<(Self, Used), OpenError> {
+    ) -> Result<(Self, Restored), OpenError> {
         if reader
             .get(Family::Metadata, &keys::installing(id))?
             .is_some()
@@ -578,7 +543,7 @@ impl Partition {
             let mut child = Self::empty(store, id, state, Settings::default(), options);
             child.published.get_mut().split = split;
             child.load_overlay(reader)?;
-            return Ok((child, Used::default()));
+            return Ok((child, Restored::default()));
         }
         let adopted: OverlayContext =
             read::record(reader, metadata, &keys::adopted(id), "the adopted dots")?
@@ -616,16 +581,9 @@ impl Partition {
         let _due = index.applied(state.sequence);
         let purges: PurgeRecord =
             read::record(reader, metadata, &keys::purges(id), "the purges")?.unwrap_or_default();
-        let records = (Fingerprint::of(id, &state, purges), state.sequence);
-        let cache = (sources.cache).map(|file| PartitionCache::read(file, records, &health));
-        let (cache, saved) = match cache {
-            Some(Ok((key, indexes))) => (Some(Ok(key)), Some(indexes)),
-            Some(Err(error)) => (Some(Err(error)), None),
-            None => (None, restoring.record_indexes()),
-        };
         // Records that the state does not count are those of an unfinished load.
         // A branch derives its indexes from its parent's.
-        let indexes = match (saved, state.memories, fork) {
+        let indexes = match (restoring.record_indexes(), state.memories, fork) {
             (Some(saved), ..) => saved,
             (None, 0, _) | (None, _, Some(_)) => RecordIndexes::default(),
             (None, memories, None) => {
@@ -661,7 +619,7 @@ impl Partition {
         published.has_id_properties = super::transaction::announcement(reader, id)?.is_some();
         published.directory = Arc::new(super::Directory::read(reader, id)?);
         published.loaded = read::record(reader, metadata, &keys::loaded(id), "the load")?;
-        Ok((partition, (cache, restored)))
+        Ok((partition, restored))
     }
 }
 
@@ -673,7 +631,7 @@ fn rebuild_index(
     links: Option<&mut dyn Read>,
 ) -> Result<PartitionIndex, OpenError> {
     let stored_links = super::maintenance::purges::stored_links(reader, id)?;
-    let rebuilt = PartitionIndex::rebuild_with(
+    let rebuilt = PartitionIndex::rebuild(
         shape,
         generations,
         &mut read::vectors(reader, id, VectorId(0)),

@@ -10,18 +10,18 @@
 
 mod activation;
 mod context;
-#[doc(hidden)]
 pub mod conversation;
 mod edges;
 mod fusion;
 mod ranking;
-#[doc(hidden)]
 pub mod relevance;
 #[cfg(test)]
 mod tests;
 
 pub use context::Shingles;
 pub use ranking::Search;
+
+use serde::{Deserialize, Serialize};
 
 use crate::types::{MemoryHash, Metric};
 use crate::walk::{StepEdge, WalkEdge};
@@ -67,7 +67,7 @@ pub struct Scored {
 }
 
 /// Asks for the edges at a memory or a name, in both directions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeAsk {
     pub vertex: MemoryHash,
     /// A direction with more edges is not followed, so a partition may stop after one more.
@@ -136,7 +136,6 @@ pub struct PathStep {
 }
 
 /// A distance as a score: greater is nearer.
-#[doc(hidden)]
 #[must_use]
 pub fn score(metric: Metric, distance: f32) -> f64 {
     let distance = f64::from(distance);

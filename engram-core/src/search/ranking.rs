@@ -24,21 +24,9 @@ pub struct Search {
 
 impl Search {
     /// Starts from the results of the legs, of all partitions and in any order. A leg that did not
-    /// run, as in a space without vectors, is empty.
+    /// run, as in a space without vectors, is empty. In a scope, the names in the query are that scope's.
     #[must_use]
     pub fn new(
-        mode: Mode,
-        limit: usize,
-        query: &str,
-        vector: Vec<Scored>,
-        keyword: Vec<Scored>,
-    ) -> Self {
-        Self::in_scope(None, (mode, limit, query), vector, keyword)
-    }
-
-    /// As [`Self::new`]. In a scope, the names in the query are that scope's.
-    #[must_use]
-    pub fn in_scope(
         scope: Option<&Scope>,
         (mode, limit, query): (Mode, usize, &str),
         vector: Vec<Scored>,

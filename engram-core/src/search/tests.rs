@@ -94,7 +94,12 @@ impl World {
             .terms
             .iter()
             .map(|(id, terms)| scored(id, terms[0] + terms[1]));
-        Search::new(mode, 10, self.query, vector.collect(), keyword.collect())
+        Search::new(
+            None,
+            (mode, 10, self.query),
+            vector.collect(),
+            keyword.collect(),
+        )
     }
 
     fn search(&self, mode: Mode) -> Vec<Hit> {

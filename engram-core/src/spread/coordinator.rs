@@ -1,53 +1,38 @@
-//! The coordinator of one attempt of an `exact` spread: starts out, reports in, one answer.
+//! The coordinator of one attempt of a spread: starts out, reports in, one answer.
 //!
 //! It keeps no clock: deadlines, lost participants and the next attempt are the caller's. A lost
 //! participant can be excluded: the others then go on without it, and the answer says what it
 //! lacks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::ledger::{Accounting, Bound, Ledger};
-use super::outcome::{Activated, SpreadOutcome, Trace, add_hops, edges_followed, most_activated};
-use super::parameters::SpreadParameters;
-use super::plan::{Place, PlanError, SlotTable, check_plan};
-use super::ranking::{Rank, ranking};
-use super::roster::Roster;
-use super::wire::{
-    Control, ParticipantPlan, PartitionPlan, QueryId, Report, ReportEnd, Seed, SpreadMode,
-    SpreadStart,
+use super::ledger::{Accounting, Cell, Ledger};
+use super::outcome::{
+    Activated, PathStep, SpreadOutcome, Trace, add_hops, edges_followed, most_activated,
 };
+use super::plan::{PartitionPlan, PlanError, SpreadPlan};
+use super::ranking::{Rank, ranking};
+use super::wire::{Content, Message, Report, ReportEnd};
+use crate::by_hash::ByHash;
 use crate::types::{EdgeContext, MemoryHash, MemoryId, NodeId, PartitionId};
-
-/// Everything that is decided before the first message of an attempt.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SpreadPlan {
-    pub query: QueryId,
-    pub attempt: u32,
-    pub coordinator: NodeId,
-    pub participants: Vec<ParticipantPlan>,
-    /// Partitions that nobody serves in this attempt.
-    pub unreachable: Vec<PartitionPlan>,
-    pub mode: SpreadMode,
-    pub parameters: SpreadParameters,
-    pub filter: String,
-    pub now_millis: u64,
-    pub seeds: Vec<Seed>,
-}
 
 /// Collects the reports of one attempt.
 pub struct Coordinator {
-    pub(super) plan: SpreadPlan,
-    pub(super) slots: SlotTable,
+    plan: SpreadPlan,
+    /// The participants that were not excluded.
+    survivors: BTreeSet<NodeId>,
+    excluded: BTreeSet<NodeId>,
+    /// The latest of each participant.
     reports: BTreeMap<NodeId, Report>,
-    roster: Roster,
+    is_over: bool,
 }
 
-/// What to do after a decision or a report.
+/// What to do after an exclusion.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Directions {
-    /// To send; sending twice does no harm.
-    pub controls: Vec<(NodeId, Control)>,
+    /// To send.
+    pub messages: Vec<(NodeId, Message)>,
     /// The answer, once.
     pub finished: Option<Finished>,
 }
@@ -68,16 +53,16 @@ pub struct Finished {
     pub excluded: Vec<PartitionId>,
 }
 
-/// Why a report cannot be used.
+/// Why an attempt is lost.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CoordinatorError {
-    /// The report is dropped.
     #[error("node {0} is not a participant of the spread")]
     NotAParticipant(NodeId),
-    /// The attempt is lost: participants of one query must agree on these.
+    #[error("the reply of node {0} does not fit its round")]
+    Unexpected(NodeId),
+    /// Participants of one query must agree on how it ended.
     #[error("the reports of nodes {0} and {1} contradict each other")]
     Contradiction(NodeId, NodeId),
-    /// The attempt is lost.
     #[error("no report mentions memory {0:?}")]
     Unnamed(MemoryHash),
 }
@@ -86,294 +71,252 @@ impl Coordinator {
     /// # Errors
     /// When the plan makes no sense.
     pub fn new(plan: SpreadPlan) -> Result<Self, PlanError> {
-        let slots = check_plan(&plan)?;
-        let nodes = plan.participants.iter().map(|participant| participant.node);
+        let plan = plan.checked()?;
         Ok(Self {
-            roster: Roster::new(plan.query, plan.attempt, nodes.collect()),
-            plan,
-            slots,
+            survivors: plan.nodes(),
+            excluded: BTreeSet::new(),
             reports: BTreeMap::new(),
+            is_over: false,
+            plan,
         })
     }
 
-    /// One start per participant, in the order of the plan.
+    /// Each participant's copy of the plan.
     #[must_use]
-    pub fn starts(&self) -> Vec<(NodeId, SpreadStart)> {
-        starts_of(&self.plan, &self.slots, |_| 0)
+    pub fn starts(&self) -> Vec<(NodeId, SpreadPlan)> {
+        let plan = &self.plan;
+        let start = |node| {
+            let mut start = plan.clone();
+            (start.seeds).retain(|seed| plan.node_at(plan.place(seed.slot)) == Some(node));
+            (node, start)
+        };
+        plan.nodes().into_iter().map(start).collect()
     }
 
-    /// Participants that have not reported yet and were not excluded.
+    /// Participants that may still have something to report.
     pub fn outstanding(&self) -> impl Iterator<Item = NodeId> {
-        let nodes = self.roster.survivors();
-        nodes.filter(|node| !self.reports.contains_key(node))
+        let nodes = self.survivors.iter().copied();
+        nodes.filter(|node| self.plan.is_async() || !self.reports.contains_key(node))
     }
 
-    /// Takes a report, in any order; doubled ones and those of other attempts change nothing.
+    /// Whether it went on without this node: what that one says counts no more.
+    #[must_use]
+    pub fn has_excluded(&self, node: NodeId) -> bool {
+        self.excluded.contains(&node)
+    }
+
+    /// Takes a report of this attempt, in any order; doubled and late ones change nothing.
     /// The answer comes with the last one, once.
     ///
     /// # Errors
     /// When the report is of a stranger, or the reports do not fit together.
-    pub fn on_report(&mut self, report: Report) -> Result<Option<Finished>, CoordinatorError> {
-        let is_known = self.reports.contains_key(&report.source);
-        if is_known || (self.roster).ignores(report.query, report.attempt, report.source) {
+    pub fn on_report(
+        &mut self,
+        source: NodeId,
+        report: Report,
+    ) -> Result<Option<Finished>, CoordinatorError> {
+        let is_known = (self.reports.get(&source)).is_some_and(|it| it.sequence >= report.sequence);
+        if self.is_over || is_known || self.has_excluded(source) {
             return Ok(None);
         }
-        if !self.outstanding().any(|node| node == report.source) {
-            return Err(CoordinatorError::NotAParticipant(report.source));
+        if !self.survivors.contains(&source) {
+            return Err(CoordinatorError::NotAParticipant(source));
         }
-        self.reports.insert(report.source, report);
-        if self.outstanding().next().is_some() {
-            return Ok(None);
-        }
-        self.roster.is_over = true;
-        self.assemble().map(Some)
+        self.reports.insert(source, report);
+        self.has_ended().then(|| self.finish()).transpose()
     }
 
-    /// Goes on without these nodes, for good: what they have not reported is missing. Every other
-    /// participant is to be told.
+    /// Goes on without these nodes, for good: what they have not reported is missing.
     ///
     /// # Errors
     /// When the reports that are there do not fit together.
-    pub fn exclude(
-        &mut self,
-        nodes: impl IntoIterator<Item = NodeId>,
-    ) -> Result<Directions, CoordinatorError> {
-        // Also those that have reported: the others may lack their last frames.
-        let Some(controls) = self.roster.exclude(nodes) else {
+    pub fn exclude(&mut self, nodes: &[NodeId]) -> Result<Directions, CoordinatorError> {
+        let before = self.excluded.len();
+        let known = nodes.iter().filter(|node| self.survivors.remove(*node));
+        self.excluded.extend(known);
+        if self.is_over || self.excluded.len() == before {
             return Ok(Directions::default());
-        };
-        let mut directions = Directions {
-            controls,
-            finished: None,
-        };
-        if self.outstanding().next().is_none() {
-            self.roster.is_over = true;
-            directions.finished = Some(self.assemble()?);
         }
-        Ok(directions)
+        // Also those that have reported are told: the others may lack their last frames.
+        let messages = self.tell(&self.survivors, &Content::Excluded(self.excluded.clone()));
+        let finished = self.has_ended().then(|| self.finish()).transpose()?;
+        Ok(Directions { messages, finished })
+    }
+
+    /// What lets everybody forget the query, the excluded too: after the answer, or without one.
+    #[must_use]
+    pub fn farewell(&self) -> Vec<(NodeId, Message)> {
+        self.tell(&self.plan.nodes(), &Content::Over)
+    }
+
+    fn tell(&self, nodes: &BTreeSet<NodeId>, content: &Content) -> Vec<(NodeId, Message)> {
+        let message = self.plan.message(self.plan.coordinator, content.clone());
+        nodes.iter().map(|node| (*node, message.clone())).collect()
+    }
+
+    fn has_ended(&self) -> bool {
+        let has_reported = |node| self.reports.contains_key(node);
+        let have_all_reported = self.survivors.iter().all(has_reported);
+        match self.plan.is_async() {
+            true => self.is_exhausted() || have_all_reported && self.is_all_consumed(),
+            false => have_all_reported,
+        }
+    }
+
+    fn is_exhausted(&self) -> bool {
+        let activated = self.reports.values().map(|it| it.activated_total);
+        (self.plan.parameters).is_exhausted(activated.fold(0, u64::saturating_add))
+    }
+
+    /// Whether the survivors have consumed as much as they have sent each other, in each hop. That ends an `async`
+    /// spread. Each first report has its seeds, and a report has all that was sent for what it has consumed. So if all
+    /// activation of the earlier hops is reported as consumed, all of this hop is reported as sent.
+    fn is_all_consumed(&self) -> bool {
+        let is_lost = |it: &&PartitionPlan| it.node.is_none_or(|node| self.has_excluded(node));
+        let lost = self.plan.partitions.iter().filter(is_lost);
+        let lost = BTreeSet::from_iter(lost.map(|it| it.partition));
+        let counts = |(cell, _): &(&Cell, &u128)| {
+            cell.from.is_some_and(|from| !lost.contains(&from)) && !lost.contains(&cell.to)
+        };
+        let mut open: BTreeMap<u32, u128> = BTreeMap::new();
+        for report in self.reports.values() {
+            for (cell, amount) in report.sent.iter().filter(counts) {
+                let sum = open.entry(cell.remaining).or_default();
+                *sum = sum.wrapping_add(*amount);
+            }
+            for (cell, amount) in report.consumed.iter().filter(counts) {
+                let sum = open.entry(cell.remaining).or_default();
+                *sum = sum.wrapping_sub(*amount);
+            }
+        }
+        open.values().all(|sum| *sum == 0)
     }
 
     /// Ends with the reports that are there.
     ///
     /// # Errors
     /// When they do not fit together.
-    pub fn give_up(&mut self) -> Result<Directions, CoordinatorError> {
-        let silent: Vec<NodeId> = self.outstanding().collect();
-        self.exclude(silent)
-    }
-
-    /// What lets everybody forget the query, the excluded too: after the answer, or without one.
-    pub fn farewell(&mut self) -> Vec<(NodeId, Control)> {
-        self.roster.farewell()
-    }
-
-    fn assemble(&mut self) -> Result<Finished, CoordinatorError> {
-        let reports: Vec<Report> = std::mem::take(&mut self.reports).into_values().collect();
-        let end = self.end(&reports)?;
-        self.merge(reports, end)
-    }
-
-    pub(super) fn merge(
-        &self,
-        reports: Vec<Report>,
-        end: ReportEnd,
-    ) -> Result<Finished, CoordinatorError> {
-        let mut silent = self.roster.excluded.clone();
-        for report in &reports {
-            silent.remove(&report.source);
-        }
-        let mut outcome = SpreadOutcome::default();
-        let (mut pinned, mut trace, mut names) = (Vec::new(), Trace::default(), Vec::new());
-        let (mut totals, mut ledger) = (Vec::new(), Ledger::default());
-        self.plan.inject_into(&mut ledger, &self.slots);
-        for report in reports {
-            add_hops(&mut outcome.hops, &report.hops);
-            outcome.activated_total = outcome
-                .activated_total
-                .saturating_add(report.activated_total);
-            ledger.report(&report.sent, &report.consumed, &report.rounding);
-            outcome.missing_seeds.extend(report.missing_seeds);
-            totals.extend(report.activated);
-            pinned.extend(report.pinned);
-            trace.extend(report.trace);
-            names.extend(report.names);
-        }
-        let mut names = Names::new(names);
-        pinned.sort_unstable_by_key(|(partition, _)| *partition);
-        outcome.missing_seeds.sort_unstable();
-        outcome.hops.sort_unstable_by_key(|stats| stats.hop);
-        outcome.edges_followed = edges_followed(&outcome.hops);
-        let accounting = self.account(&ledger, end);
-        let limit = self.plan.parameters.limit;
-        let mut best = most_activated(totals, limit.saturating_add(1));
-        let next_total = best.get(limit).map_or(0, |(_, total)| *total);
-        best.truncate(limit);
-        let is_whole = self.roster.excluded.is_empty();
-        for (memory, total) in best {
-            let one = activated(memory, total, &trace, &mut names, is_whole)?;
-            outcome.activated.push(one);
-        }
-        let partition = |place: Place| self.plan.partition(place);
-        let ranking = ranking(
-            &outcome.activated,
-            next_total,
-            &accounting,
-            &self.slots,
-            partition,
-        );
+    pub fn finish(&mut self) -> Result<Finished, CoordinatorError> {
+        self.is_over = true;
+        let plan = &self.plan;
+        let is_whole = self.excluded.is_empty() && self.reports.len() == self.survivors.len();
+        let end = self.end(is_whole)?;
+        // In `async` mode, the last report of an excluded node is not its end.
+        let is_absent =
+            |node| !self.reports.contains_key(&node) || plan.is_async() && self.has_excluded(node);
+        let absent = (plan.partitions.iter()).filter(|it| it.node.is_none_or(is_absent));
+        let mut excluded = Vec::from_iter(absent.map(|it| it.partition));
+        excluded.sort_unstable();
+        let accounting = self.account(end);
+        let reports = std::mem::take(&mut self.reports).into_values().collect();
+        let finished = merge(plan, reports, (end, accounting), is_whole)?;
         Ok(Finished {
-            end,
-            outcome,
-            pinned,
-            accounting,
-            ranking,
-            excluded: self.plan.partitions_without(&silent),
+            excluded,
+            ..finished
         })
     }
 
-    /// Where nothing is missing the outcome is the oracle's, rounding included.
-    fn account(&self, ledger: &Ledger, end: ReportEnd) -> Accounting {
-        let parameters = &self.plan.parameters;
-        let mut accounting = ledger.close(parameters.decay, parameters.nonlinear_rule().is_none());
-        if end == ReportEnd::Complete && accounting.missing.is_empty() {
-            accounting.pruned.clear();
-            accounting.bound = Some(Bound::default());
-        }
-        accounting
-    }
-
-    /// All ended alike, after the same hops; unless some were excluded, which the others learn at
+    /// In `exact` mode all ended alike, after the same hops; unless some were lost, which the others learn at
     /// different times.
-    fn end(&self, reports: &[Report]) -> Result<ReportEnd, CoordinatorError> {
-        if self.roster.excluded.is_empty() {
-            return agree(reports);
+    fn end(&self, is_whole: bool) -> Result<ReportEnd, CoordinatorError> {
+        if self.plan.is_async() {
+            return Ok(match self.is_exhausted() {
+                true => ReportEnd::TooManyActivated { hop: 0 },
+                false => ReportEnd::Complete,
+            });
         }
-        let ends = reports.iter().map(|report| report.end);
-        Ok(ends
-            .clone()
-            .find(|end| *end != ReportEnd::Complete)
-            .unwrap_or(ReportEnd::Complete))
+        let mut ends = (self.reports.iter()).map(|(node, it)| (*node, (it.end, it.hops.len())));
+        if is_whole
+            && let Some((first, end)) = ends.next()
+            && let Some((other, _)) = ends.find(|(_, other)| *other != end)
+        {
+            return Err(CoordinatorError::Contradiction(first, other));
+        }
+        let mut ends = self.reports.values().map(|report| report.end);
+        let early = ends.find(|end| *end != ReportEnd::Complete);
+        Ok(early.unwrap_or(ReportEnd::Complete))
+    }
+
+    fn account(&self, end: ReportEnd) -> Accounting {
+        let (plan, mut ledger) = (&self.plan, Ledger::default());
+        let parameters = &plan.parameters;
+        for seed in &plan.seeds {
+            let to = plan.partitions[plan.place(seed.slot)].partition;
+            ledger.inject(to, parameters.hops, seed.amount);
+        }
+        for report in self.reports.values() {
+            ledger.report(&report.sent, &report.consumed, &report.pruned);
+        }
+        let accounting = ledger.close(parameters.decay, parameters.nonlinear_rule().is_none());
+        // Where nothing is missing, an exact outcome is the oracle's, rounding included.
+        match !plan.is_async() && end == ReportEnd::Complete && accounting.missing.is_empty() {
+            true => Accounting::lossless(&plan.seeds, end),
+            false => accounting,
+        }
     }
 }
 
-/// One start per participant, in the order of the plan.
-pub(super) fn starts_of(
+/// The answer that these reports give, with no partition excluded. `is_whole`: no participant was lost.
+pub(super) fn merge(
     plan: &SpreadPlan,
-    slots: &SlotTable,
-    credit: impl Fn(NodeId) -> u64,
-) -> Vec<(NodeId, SpreadStart)> {
-    let start = |index: usize, node: NodeId| {
-        let is_own = |seed: &&Seed| matches!(slots.place(seed.slot), Place::At { node, .. } if node == index);
-        SpreadStart {
-            query: plan.query,
-            attempt: plan.attempt,
-            coordinator: plan.coordinator,
-            participants: plan.participants.clone(),
-            unreachable: plan.unreachable.clone(),
-            mode: plan.mode,
-            credit: credit(node),
-            parameters: plan.parameters.clone(),
-            filter: plan.filter.clone(),
-            now_millis: plan.now_millis,
-            seeds: plan.seeds.iter().filter(is_own).copied().collect(),
-        }
-    };
-    let participants = plan.participants.iter().enumerate();
-    participants
-        .map(|(index, participant)| (participant.node, start(index, participant.node)))
-        .collect()
-}
-
-/// Ids of memories, most of them asked for in the order in which they were told.
-struct Names {
-    /// `None`: taken.
-    names: Vec<(MemoryHash, Option<MemoryId>)>,
-    /// The place after the one that was asked for last.
-    next: usize,
-    are_sorted: bool,
-}
-
-impl Names {
-    fn new(names: Vec<(MemoryHash, MemoryId)>) -> Self {
-        let names = names.into_iter().map(|(memory, id)| (memory, Some(id)));
-        Self {
-            names: names.collect(),
-            next: 0,
-            are_sorted: false,
-        }
-    }
-
-    fn place(&mut self, memory: MemoryHash) -> Result<usize, CoordinatorError> {
-        let is_next = |(named, _): &(MemoryHash, _)| *named == memory;
-        if !self.names.get(self.next).is_some_and(is_next) {
-            if !self.are_sorted {
-                self.names.sort_unstable_by_key(|(memory, _)| *memory);
-                self.are_sorted = true;
-            }
-            let place = self
-                .names
-                .binary_search_by_key(&memory, |(named, _)| *named);
-            self.next = place.map_err(|_| CoordinatorError::Unnamed(memory))?;
-        }
-        self.next += 1;
-        Ok(self.next - 1)
-    }
-
-    fn get(&mut self, memory: MemoryHash) -> Result<&MemoryId, CoordinatorError> {
-        let place = self.place(memory)?;
-        let name = self.names[place].1.as_ref();
-        name.ok_or(CoordinatorError::Unnamed(memory))
-    }
-
-    fn take(&mut self, memory: MemoryHash) -> Result<MemoryId, CoordinatorError> {
-        let place = self.place(memory)?;
-        let name = self.names[place].1.take();
-        name.ok_or(CoordinatorError::Unnamed(memory))
-    }
-}
-
-/// Without excluded participants every memory on a path was named by its own.
-fn activated(
-    memory: MemoryHash,
-    total: u64,
-    trace: &Trace,
-    names: &mut Names,
+    reports: Vec<Report>,
+    (end, accounting): (ReportEnd, Accounting),
     is_whole: bool,
-) -> Result<Activated, CoordinatorError> {
-    let mut path = Vec::new();
-    for step in trace.path(memory) {
-        match names.get(step.memory).cloned() {
-            Ok(id) => path.push(step.named(id)),
-            Err(error) if is_whole => return Err(error),
-            // What lies before it went through a lost participant: the path begins behind.
-            Err(_) => path.clear(),
-        }
+) -> Result<Finished, CoordinatorError> {
+    let mut outcome = SpreadOutcome::default();
+    let (mut pinned, mut totals) = (Vec::new(), Vec::new());
+    let (mut trace, mut names) = (Trace::default(), ByHash::default());
+    for report in reports {
+        add_hops(&mut outcome.hops, &report.hops);
+        outcome.activated_total = (outcome.activated_total).saturating_add(report.activated_total);
+        outcome.missing_seeds.extend(report.missing_seeds);
+        totals.extend(report.activated);
+        pinned.extend(report.pinned);
+        trace.extend(report.trace);
+        names.extend(report.names);
     }
-    let id = match trace.is_empty() {
-        // Nobody else needs it.
-        true => names.take(memory)?,
-        false => names.get(memory)?.clone(),
-    };
-    Ok(Activated {
-        memory,
-        id,
-        total,
-        path,
+    pinned.sort_unstable_by_key(|(partition, _)| *partition);
+    outcome.missing_seeds.sort_unstable();
+    outcome.hops.sort_unstable_by_key(|stats| stats.hop);
+    outcome.edges_followed = edges_followed(&outcome.hops);
+    let limit = plan.parameters.limit;
+    let mut best = most_activated(totals, limit.saturating_add(1));
+    let next_total = best.get(limit).map_or(0, |(_, total)| *total);
+    best.truncate(limit);
+    for ((memory, id), total) in best {
+        let path = named_path(memory, &trace, &names, is_whole)?;
+        outcome.activated.push(Activated {
+            memory,
+            id,
+            total,
+            path,
+        });
+    }
+    Ok(Finished {
+        end,
+        ranking: ranking(&outcome.activated, next_total, &accounting, plan),
+        outcome,
+        pinned,
+        accounting,
+        excluded: Vec::new(),
     })
 }
 
-/// All ended alike, after the same hops.
-fn agree(reports: &[Report]) -> Result<ReportEnd, CoordinatorError> {
-    let Some((first, others)) = reports.split_first() else {
-        return Ok(ReportEnd::Complete);
-    };
-    let hops =
-        |report: &Report| -> Vec<u32> { report.hops.iter().map(|stats| stats.hop).collect() };
-    match others
-        .iter()
-        .find(|report| report.end != first.end || hops(report) != hops(first))
-    {
-        Some(other) => Err(CoordinatorError::Contradiction(first.source, other.source)),
-        None => Ok(first.end),
+/// Without lost participants every memory on a path was named by its own.
+fn named_path(
+    memory: MemoryHash,
+    trace: &Trace,
+    names: &ByHash<MemoryId>,
+    is_whole: bool,
+) -> Result<Vec<PathStep>, CoordinatorError> {
+    let mut path = Vec::new();
+    for step in trace.path(memory) {
+        match names.get(&step.memory) {
+            Some(id) => path.push(step.named(id.clone())),
+            None if is_whole => return Err(CoordinatorError::Unnamed(step.memory)),
+            // What lies before it went through a lost participant: the path begins behind.
+            None => path.clear(),
+        }
     }
+    Ok(path)
 }

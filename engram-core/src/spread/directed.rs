@@ -11,18 +11,19 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
-use super::board::{Board, Outgoing};
 use super::coordinator::Finished;
-use super::ledger::{Accounting, Bound};
-use super::outcome::{Activated, HopStats, PathStep, SpreadOutcome};
+use super::crew::Alone;
+use super::engine::{Engine, Outgoing};
+use super::ledger::Accounting;
+use super::outcome::{Activated, HopStats, PathStep};
 use super::parameters::{SpreadParameters, SpreadParametersError};
+use super::plan::Seed;
 use super::ranking::Rank;
-use super::reference::{finish, missing};
-use super::wire::{Arrival, ReportEnd, Seed};
-use super::workbench::Workbench;
+use super::reference::outcome;
+use super::wire::{Arrival, ReportEnd};
 use super::{Adjacency, OutEdge};
 use crate::limits::{DIRECTED_DEGREE_MAX, DIRECTED_EDGES_MAX, DIRECTED_MEMORIES_MAX, SEEDS_MAX};
-use crate::types::{EdgeContext, HashSlot, MemoryHash, MemoryId, PartitionId};
+use crate::types::{EdgeContext, HashSlot, MemoryHash, MemoryId, PartitionId, SlotRange};
 use crate::walk::{Ask, Expanded, Heading, Homes, WalkDirection, WalkError};
 
 /// Memories asked about in one round, which keeps the messages small.
@@ -30,7 +31,6 @@ const ROUND_MEMORIES_MAX: usize = 4_096;
 
 /// Why a directed spread has no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum DirectedError {
     #[error(transparent)]
     Parameters(#[from] SpreadParametersError),
@@ -62,7 +62,7 @@ pub struct DirectedSpread {
     homes: Homes,
     seeds: Vec<Seed>,
     graph: Subgraph,
-    board: Board,
+    engine: Engine,
     /// What arrives in the current hop.
     arrivals: Vec<Outgoing>,
     step: Step,
@@ -112,6 +112,8 @@ impl DirectedSpread {
             slot: seed.slot,
             arrival: seed.arrival(),
         };
+        // With no slot of its own, the kernel hands out all arrivals, which say what has to be read.
+        let engine = Engine::new(None, SlotRange { start: 0, end: 0 }, &parameters);
         let mut spread = Self {
             direction,
             parameters,
@@ -119,7 +121,7 @@ impl DirectedSpread {
             arrivals: seeds.iter().map(inject).collect(),
             seeds,
             graph: Subgraph::default(),
-            board: Board::default(),
+            engine,
             step: Step::Resolve,
             pending: Vec::new(),
             asked: Vec::new(),
@@ -196,14 +198,8 @@ impl DirectedSpread {
     /// The outcome, once a round is empty.
     #[must_use]
     pub fn finish(mut self) -> DirectedOutcome {
-        let Ok(missing_seeds) = missing(&self.graph, self.seeds.iter().map(|seed| seed.memory));
-        let mut outcome = SpreadOutcome {
-            missing_seeds,
-            hops: self.hops,
-            ..SpreadOutcome::default()
-        };
-        let mut bench = Workbench::Plain(self.board, Vec::new());
-        let Ok(()) = finish(&self.graph, &self.parameters, &mut bench, &mut outcome);
+        let (seeds, engine) = (self.seeds.iter().map(|it| it.memory), &mut self.engine);
+        let Ok(outcome) = outcome(&self.graph, &self.parameters, engine, self.hops, seeds);
         if self.parameters.explain {
             self.graph.sort_edges();
         }
@@ -221,11 +217,7 @@ impl DirectedSpread {
             finished: Finished {
                 end,
                 pinned: Vec::new(),
-                accounting: Accounting {
-                    injected: self.seeds.iter().map(|it| u128::from(it.amount)).sum(),
-                    bound: (end == ReportEnd::Complete).then(Bound::default),
-                    ..Accounting::default()
-                },
+                accounting: Accounting::lossless(&self.seeds, end),
                 ranking: outcome.activated.iter().map(certain).collect(),
                 excluded: Vec::new(),
                 outcome,
@@ -371,19 +363,15 @@ impl DirectedSpread {
 
     fn process_hop(&mut self) -> Result<(), DirectedError> {
         let hop = self.hop();
-        let arrivals = self.arrivals.drain(..).map(|it| it.arrival).collect();
-        let processed = (self.board).process(&self.graph, &self.parameters, hop, arrivals);
-        // The board fails only on more targets than there can be edges here.
-        let (stats, sent) =
-            processed.map_err(|_| self.too_large("associations", self.edges_max))?;
-        self.hops.push(stats);
-        self.arrivals = sent;
-        if self.arrivals.is_empty() {
-            self.step = Step::Done(ReportEnd::Complete);
-        } else if self.parameters.is_exhausted(self.board.activated()) {
-            self.step = Step::Done(ReportEnd::TooManyActivated { hop });
-        } else {
-            self.begin_hop()?;
+        (self.engine).take(self.arrivals.drain(..).map(|it| it.arrival));
+        let outlet = |outgoing: Outgoing| self.arrivals.push(outgoing);
+        let sent = (self.engine).process(&self.graph, &self.parameters, hop, (&Alone, outlet));
+        // The kernel fails only on more targets than there can be edges here.
+        let sent = sent.map_err(|_| self.too_large("associations", self.edges_max))?;
+        self.hops.push(sent.stats);
+        match (self.parameters).end_after(hop, sent.outgoing, self.engine.activated()) {
+            Some(end) => self.step = Step::Done(end),
+            None => self.begin_hop()?,
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! One partition's part of a spread over arrays: [`super::rules`], by vertex number.
+//! The kernel: one partition's part of a spread, which is [`super::rules`] by vertex number.
 //!
 //! A hop has two phases. *Counting* goes through the vertices with arrivals and applies filter,
 //! threshold, revisit and refractory rules to each added-up amount. *Sending* splits what the
@@ -8,29 +8,31 @@
 //! them with a bit instead, because most of its targets leave it and others arrive. Sums of integers
 //! commute, so neither this nor the number of threads changes a bit.
 //!
-//! Vertices that the projection does not know get numbers behind its own, for this query.
+//! Vertices that the projection does not know get numbers behind its own, for this query. Their edges, and those of
+//! vertices that have changed, are read through the adjacency. Without arrays, that holds for all vertices.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use parking_lot::Mutex;
 
-use super::board::{BoardError, Outgoing};
-use super::crew::Crew;
+use super::crew::{Alone, Crew};
 use super::numbered::Numbered;
 use super::outcome::{HopStats, Top, most_activated};
 use super::parameters::{Normalization, SpreadParameters};
-use super::projection::{Edge, Projected, Projection};
-use super::scratch::{Adder, Found, Marked, Scratch};
+use super::projection::{ChangedVertices, Edge, Projected, Projection, ProjectionBuilder};
+use super::reference::SpreadError;
+use super::scratch::{Adder, BLOCK, Found, Marked, Scratch, Sender};
 use super::split::{QuickSplit, Split, unnormalized};
-use super::wire::Arrival;
+use super::wire::{Arrival, Best, TraceEntry};
 use super::{Adjacency, OutEdge};
+use crate::by_hash::ByHash;
 use crate::edges::decayed;
 use crate::kernel::prefetch;
 use crate::limits::SPREAD_TARGETS_MAX;
 use crate::planted;
-use crate::types::{Decay, HashSlot, MemoryHash, SlotRange, Unit};
+use crate::types::{Decay, HashSlot, MemoryHash, Relation, SlotRange, Unit};
 
 /// One in so many vertices must be a target, counted with doubles, for a hop to be dense.
 const DENSE_SHARE: usize = 8;
@@ -47,6 +49,10 @@ const PART_CREW_EDGES_MIN: u64 = 4 * CREW_EDGES_MIN;
 const PIECE_TARGETS_MIN: usize = if cfg!(test) { 4 } else { 1_024 };
 /// Pieces per lane: enough that an uneven one does not hold up the others.
 const PIECES_PER_LANE: usize = 4;
+/// Senders whose edges are read together. A query that is called off ends after these.
+const PIECE_SENDERS: usize = if cfg!(test) { 2 } else { 256 };
+/// Their shares are added up whenever so many have gathered, while those are still in the cache.
+const SHARES_AT_ONCE: usize = if cfg!(test) { 3 } else { 1_024 };
 
 /// Edges between the one that is followed and the one whose target is fetched from memory.
 const EDGES_AHEAD: usize = 32;
@@ -55,21 +61,44 @@ const VERTICES_AHEAD: usize = 16;
 /// Hashes whose buckets are fetched from memory together.
 const HASHES_AT_ONCE: usize = 64;
 
+/// Stands in where a partition has no arrays.
+static NO_ARRAYS: LazyLock<Arc<Projected>> = LazyLock::new(|| {
+    let mut builder = ProjectionBuilder::new(false);
+    builder.seal_vertices();
+    Arc::new(Projected {
+        graph: Arc::new(builder.finish()),
+        changed: ChangedVertices::default(),
+        decay: Decay::None,
+        now_millis: 0,
+        filtered: false,
+    })
+});
+
 /// The state of one query at one partition.
 pub(super) struct Engine {
     projected: Arc<Projected>,
+    /// Shares for these slots stay here for the next hop. The others go to the outlet.
+    slots: SlotRange,
     scratch: Scratch,
     extra: Extra,
     edge_rules: EdgeRules,
+    /// Amounts below it count, and are not sent on.
+    pub(super) cut_off: u64,
+    /// The sum of those amounts in this hop.
+    cut: u64,
+    /// With `explain`: by vertex, the best share of what has arrived for the next hop.
+    bests: Vec<Option<Best>>,
+    /// With `explain`: all that has counted.
+    pub(super) trace: Vec<TraceEntry>,
 }
 
 /// Vertices without a place in the projection.
 #[derive(Default)]
 struct Extra {
-    numbers: BTreeMap<MemoryHash, u32>,
+    numbers: ByHash<u32>,
     names: Vec<MemoryHash>,
-    /// Slots that the projection does not know.
-    slots: BTreeMap<u32, HashSlot>,
+    /// Known where an edge has led to the vertex, and it is not here.
+    slots: Vec<Option<HashSlot>>,
 }
 
 /// What the query asks of edges.
@@ -161,12 +190,19 @@ impl Sink for Bucketed {
     }
 }
 
+/// Activation on its way to a slot's partition.
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    pub(super) slot: HashSlot,
+    pub(super) arrival: Arrival,
+}
+
 /// Takes what a hop sends to other partitions.
 pub(super) trait Outlet {
     fn send(&mut self, outgoing: Outgoing);
 
     /// Is offered the amounts of a large hop first. Returns how many it has taken.
-    fn take_marked(&mut self, _projected: &Projected, _amounts: &mut Marked<'_>) -> u64 {
+    fn take_marked(&mut self, _graph: &Projection, _amounts: &mut Marked<'_>) -> u64 {
         0
     }
 }
@@ -178,28 +214,41 @@ impl<F: FnMut(Outgoing)> Outlet for F {
     }
 }
 
-/// What one hop sent.
+/// What one hop did.
 #[derive(Debug, Default)]
 pub(super) struct Sent {
+    pub(super) stats: HopStats,
     /// Arrivals that were given to the outlet.
-    pub(super) outgoing: usize,
+    pub(super) outgoing: u64,
     /// What waits here for the next hop; where nothing is sent on, only whether it is 0 matters.
     pub(super) kept: u64,
-    /// What rounding down can have taken from all shares together, at most: less than 1 for each
-    /// edge, and for each memory that sends.
-    pub(super) rounding: u64,
+    /// What the cut-off and rounding down can have taken from all shares together, at most. Rounding takes less
+    /// than 1 for each edge, and for each memory that sends.
+    pub(super) pruned: u64,
 }
 
 impl Engine {
-    pub(super) fn new(projected: &Arc<Projected>, parameters: &SpreadParameters) -> Self {
+    pub(super) fn new(
+        arrays: Option<&Arc<Projected>>,
+        slots: SlotRange,
+        parameters: &SpreadParameters,
+    ) -> Self {
+        // Paths need every single share, and the loops over the arrays keep only sums.
+        let arrays = arrays.filter(|_| !parameters.explain);
+        let projected = arrays.unwrap_or_else(|| &NO_ARRAYS);
         let mut scratch = projected.graph.scratch();
         scratch.keeps_sent = parameters.refractory_hops > 0;
         scratch.grow(scratch.next.len());
         Self {
+            projected: Arc::clone(projected),
+            slots,
             scratch,
             extra: Extra::default(),
             edge_rules: EdgeRules::new(projected, parameters),
-            projected: Arc::clone(projected),
+            cut_off: 0,
+            cut: 0,
+            bests: Vec::new(),
+            trace: Vec::new(),
         }
     }
 
@@ -228,6 +277,18 @@ impl Engine {
 
     /// Takes in what others sent here for the next hop.
     pub(super) fn take(&mut self, mut arrivals: impl Iterator<Item = Arrival>) {
+        if self.arrays().is_none() {
+            for arrival in arrivals {
+                let vertex = self.extra_number(arrival.target);
+                self.arrive(vertex, arrival.amount);
+                if let Some(best) = arrival.best
+                    && self.is_best(vertex, (best.share, best.source, &best.relation))
+                {
+                    self.keep_best(vertex, best);
+                }
+            }
+            return;
+        }
         let mut targets = [MemoryHash([0; 16]); HASHES_AT_ONCE];
         let mut amounts = [0; HASHES_AT_ONCE];
         loop {
@@ -238,7 +299,8 @@ impl Engine {
             }
             self.graph().fetch(&targets[..len]);
             for (target, amount) in targets[..len].iter().zip(amounts) {
-                let vertex = self.number(*target);
+                let known = self.graph().find(*target);
+                let vertex = known.unwrap_or_else(|| self.extra_number(*target));
                 self.arrive(vertex, amount);
             }
             if len < HASHES_AT_ONCE {
@@ -253,8 +315,9 @@ impl Engine {
         arrivals.for_each(|vertex, amount| adder.put(vertex, amount));
     }
 
-    pub(super) fn projected(&self) -> &Projected {
-        &self.projected
+    /// The arrays that it works on.
+    pub(super) fn arrays(&self) -> Option<&Projection> {
+        Some(self.graph()).filter(|graph| graph.vertices() > 0)
     }
 
     /// Memories and edges that `hop` will look at, at most; `None` where some have to be read from
@@ -292,39 +355,62 @@ impl Engine {
         parameters: &SpreadParameters,
         hop: u32,
         (crew, outlet): (&dyn Crew, impl Outlet),
-    ) -> Result<(HopStats, Sent), BoardError<A::Error>> {
-        let mut stats = HopStats {
-            hop,
-            ..HopStats::default()
-        };
-        stats.active = self.count(adjacency, parameters, hop)?;
-        let mut rounding = 0;
-        stats.edges_followed = self.send(adjacency, parameters, hop, crew, &mut rounding)?;
-        let mut sent = self.sort_out(stats.edges_followed, outlet);
-        sent.rounding = rounding;
-        if sent.outgoing > SPREAD_TARGETS_MAX {
-            return Err(BoardError::TooManyTargets);
+    ) -> Result<Sent, SpreadError<A::Error>> {
+        let counted = self.count(adjacency, parameters, hop);
+        let active = counted.map_err(SpreadError::Adjacency)?;
+        let tally = self.send(adjacency, parameters, hop, crew)?;
+        let (outgoing, kept) = self.sort_out(tally.followed, outlet);
+        if outgoing > SPREAD_TARGETS_MAX as u64 {
+            return Err(SpreadError::TooManyTargets);
         }
-        Ok((stats, sent))
+        let cut = u128::from(std::mem::take(&mut self.cut)) * u128::from(parameters.decay.bits());
+        let cut = cut.div_ceil(u128::from(Unit::ONE.bits())) as u64;
+        Ok(Sent {
+            stats: HopStats {
+                hop,
+                active,
+                edges_followed: tally.followed,
+            },
+            outgoing,
+            kept,
+            pruned: cut.saturating_add(tally.looked_at),
+        })
     }
 
     fn graph(&self) -> &Projection {
         &self.projected.graph
     }
 
-    fn number(&mut self, memory: MemoryHash) -> u32 {
-        if let Some(vertex) = self.graph().find(memory) {
+    fn extra_number(&mut self, memory: MemoryHash) -> u32 {
+        let known = self.graph().vertices();
+        let extra = &mut self.extra;
+        let number = *extra.numbers.entry(memory).or_insert_with(|| {
+            extra.names.push(memory);
+            extra.slots.push(None);
+            known + extra.names.len() as u32 - 1
+        });
+        if number as usize >= self.scratch.next.len() {
+            self.scratch.grow(number as usize + BLOCK);
+        }
+        number
+    }
+
+    /// The number of an edge's target; `extra` is its extra number, if it is known to have one. If the target is
+    /// elsewhere, [`Self::slot`] knows its slot afterwards.
+    #[inline]
+    fn target_number(&mut self, edge: &ReadEdge, extra: Option<u32>) -> u32 {
+        let is_here = self.slots.contains(edge.slot);
+        if extra.is_none()
+            && let Some(graph) = self.arrays()
+            && let Some(vertex) = graph.find(edge.to)
+            && (is_here || graph.slot(vertex).is_some())
+        {
             return vertex;
         }
-        let known = self.graph().vertices();
-        let Extra { numbers, names, .. } = &mut self.extra;
-        let number = *numbers.entry(memory).or_insert_with(|| {
-            names.push(memory);
-            known + names.len() as u32 - 1
-        });
-        let len = known as usize + names.len();
-        if len > self.scratch.next.len() {
-            self.scratch.grow(len);
+        let number = extra.unwrap_or_else(|| self.extra_number(edge.to));
+        if !is_here {
+            let extra = number - self.graph().vertices();
+            self.extra.slots[extra as usize] = Some(edge.slot);
         }
         number
     }
@@ -341,13 +427,13 @@ impl Engine {
     /// Slot of a vertex that an edge leads to.
     #[inline]
     fn slot(&self, vertex: u32) -> Option<HashSlot> {
-        let known = (vertex < self.graph().vertices()).then(|| self.graph().slot(vertex));
-        known
-            .flatten()
-            .or_else(|| self.extra.slots.get(&vertex).copied())
+        match vertex.checked_sub(self.graph().vertices()) {
+            None => self.graph().slot(vertex),
+            Some(extra) => self.extra.slots[extra as usize],
+        }
     }
 
-    #[inline]
+    #[inline(always)]
     fn arrive(&mut self, vertex: u32, amount: u64) {
         let found = self.scratch.found;
         let Scratch { next, touched, .. } = &mut self.scratch;
@@ -358,8 +444,40 @@ impl Engine {
         }
     }
 
+    /// The best share is the greatest, then that of the least source, then that of the least relation.
+    fn is_best(
+        &self,
+        vertex: u32,
+        (share, source, relation): (u64, MemoryHash, &Relation),
+    ) -> bool {
+        let held = self.bests.get(vertex as usize).and_then(Option::as_ref);
+        held.is_none_or(|held| {
+            (Reverse(share), source, relation) < (Reverse(held.share), held.source, &held.relation)
+        })
+    }
+
+    fn keep_best(&mut self, vertex: u32, best: Best) {
+        self.bests.resize(self.scratch.next.len(), None);
+        self.bests[vertex as usize] = Some(best);
+    }
+
+    fn take_best(&mut self, vertex: u32) -> Option<Best> {
+        self.bests.get_mut(vertex as usize)?.take()
+    }
+
+    #[cold]
+    fn note_counted(&mut self, vertex: u32, hop: u32, amount: u64) {
+        let (memory, best) = (self.name(vertex), self.take_best(vertex));
+        self.trace.push(TraceEntry {
+            memory,
+            hop,
+            amount,
+            best,
+        });
+    }
+
     fn is_whole(&self) -> bool {
-        self.projected.slots == SlotRange::ALL
+        self.slots == SlotRange::ALL
     }
 
     /// Counting: fills `senders` and `others` with what sends, and gives how many counted.
@@ -368,7 +486,7 @@ impl Engine {
         adjacency: &A,
         parameters: &SpreadParameters,
         hop: u32,
-    ) -> Result<u64, BoardError<A::Error>> {
+    ) -> Result<u64, A::Error> {
         let mut counted = 0;
         self.scratch.senders.clear();
         self.scratch.others.clear();
@@ -392,6 +510,7 @@ impl Engine {
             self.scratch.touched.clear();
         }
         self.scratch.found = Found::Listed;
+        self.bests.clear();
         Ok(counted)
     }
 
@@ -402,7 +521,7 @@ impl Engine {
         parameters: &SpreadParameters,
         hop: u32,
         vertex: u32,
-    ) -> Result<u64, BoardError<A::Error>> {
+    ) -> Result<u64, A::Error> {
         let place = vertex as usize;
         let arrived = self.scratch.next[place];
         if arrived == 0 {
@@ -410,34 +529,36 @@ impl Engine {
         }
         self.scratch.next[place] = 0;
         let total = self.scratch.total[place];
-        if total == 0 && !self.resolves(adjacency, vertex)? {
-            return Ok(0);
-        }
         let Some(amount) = parameters.counted(arrived, total > 0) else {
             return Ok(0);
         };
         if total == 0 {
+            if !self.resolves(adjacency, vertex)? {
+                return Ok(0);
+            }
             self.scratch.activated.push(vertex);
         }
         self.scratch.total[place] = total.saturating_add(amount);
+        if parameters.explain {
+            self.note_counted(vertex, hop, amount);
+        }
         if parameters.may_send(hop, self.last_sent(vertex)) {
-            if self.is_as_projected(vertex) {
+            if amount < self.cut_off {
+                self.cut = self.cut.saturating_add(amount);
+            } else if self.is_as_projected(vertex) {
                 // Their edges are needed next: this also brings them nearer.
                 self.scratch.expected += self.graph().source(vertex).1.len() as u64;
                 self.scratch.senders.push((vertex, amount));
             } else {
-                self.scratch.others.push((vertex, amount));
+                let memory = self.name(vertex);
+                self.scratch.others.push((memory, vertex, amount));
             }
         }
         Ok(1)
     }
 
     #[inline]
-    fn resolves<A: Adjacency>(
-        &self,
-        adjacency: &A,
-        vertex: u32,
-    ) -> Result<bool, BoardError<A::Error>> {
+    fn resolves<A: Adjacency>(&self, adjacency: &A, vertex: u32) -> Result<bool, A::Error> {
         if self.is_as_projected(vertex) {
             if !self.graph().is_here(vertex) {
                 return Ok(false);
@@ -446,9 +567,7 @@ impl Engine {
                 return Ok(true);
             }
         }
-        adjacency
-            .resolve(self.name(vertex))
-            .map_err(BoardError::Adjacency)
+        adjacency.resolve(self.name(vertex))
     }
 
     #[inline]
@@ -462,43 +581,29 @@ impl Engine {
         u32::from(*self.scratch.last_sent.get(vertex as usize)?).checked_sub(1)
     }
 
-    /// Sending: splits what `senders` and `others` hold, adds it up at the targets, and gives how many edges
-    /// carried a share.
+    /// Sending: splits what `senders` and `others` hold, and adds it up at the targets.
     fn send<A: Adjacency>(
         &mut self,
         adjacency: &A,
         parameters: &SpreadParameters,
         hop: u32,
         crew: &dyn Crew,
-        rounding: &mut u64,
-    ) -> Result<u64, BoardError<A::Error>> {
+    ) -> Result<Tally, SpreadError<A::Error>> {
         let senders = std::mem::take(&mut self.scratch.senders);
-        let others = std::mem::take(&mut self.scratch.others);
+        let mut others = std::mem::take(&mut self.scratch.others);
         let expected = self.scratch.expected;
-        *rounding = expected + (senders.len() + others.len()) as u64;
-        let mut total = self.send_projected(parameters, hop, &senders, expected, crew);
-        let mut edges = Vec::new();
-        for (vertex, amount) in &others {
-            edges.clear();
-            adjacency
-                .out_edges(self.name(*vertex), &mut edges)
-                .map_err(BoardError::Adjacency)?;
-            *rounding += edges.len() as u64;
-            let followed = self.send_read(parameters, *amount, &edges);
-            self.note_sent(*vertex, hop, followed);
-            total += followed;
+        let mut tally = Tally {
+            followed: self.send_projected(parameters, hop, &senders, expected, crew),
+            looked_at: expected + (senders.len() + others.len()) as u64,
+        };
+        if !others.is_empty() {
+            others.sort_unstable_by_key(|(memory, ..)| *memory);
+            // Only the store is slow enough to be worth threads.
+            let crew = adjacency.projected().map_or(crew, |_| &Alone);
+            self.send_read(adjacency, (parameters, hop), &others, crew, &mut tally)?;
         }
         (self.scratch.senders, self.scratch.others) = (senders, others);
-        Ok(total)
-    }
-
-    fn note_sent(&mut self, vertex: u32, hop: u32, followed: u64) {
-        if followed > 0
-            && let Some(last_sent) = self.scratch.last_sent.get_mut(vertex as usize)
-        {
-            // Hops are few.
-            *last_sent = hop as u8 + 1;
-        }
+        Ok(tally)
     }
 
     fn send_projected(
@@ -511,7 +616,7 @@ impl Engine {
     ) -> u64 {
         let vertices = self.scratch.next.len();
         let (found, crew_min) = match self.is_whole() {
-            true if expected as usize >= vertices / DENSE_SHARE => (Found::Dense, CREW_EDGES_MIN),
+            true if expected as usize > vertices / DENSE_SHARE => (Found::Dense, CREW_EDGES_MIN),
             true => (Found::Listed, CREW_EDGES_MIN),
             false if self.is_large(expected) => (Found::Marked, PART_CREW_EDGES_MIN),
             false => (Found::Listed, PART_CREW_EDGES_MIN),
@@ -539,7 +644,7 @@ impl Engine {
     /// Whether a hop over so many edges is worth a pass over the marks and the dictionaries.
     fn is_large(&self, edges: u64) -> bool {
         let share = self.scratch.next.len() / OFFERED_SHARE;
-        edges >= OFFERED_EDGES_MIN.get().max(share as u64)
+        edges >= OFFERED_EDGES_MIN.get().max(share as u64) && self.arrays().is_some()
     }
 
     /// Two rounds of pieces: senders into buckets of targets, then each range of targets takes
@@ -607,60 +712,197 @@ impl Engine {
         done.iter().map(|piece| piece.followed).sum()
     }
 
-    /// Shares over edges that were read one by one.
-    fn send_read(&mut self, parameters: &SpreadParameters, amount: u64, edges: &[OutEdge]) -> u64 {
-        let shares = parameters.shares(amount, edges).unwrap_or_default();
-        for (share, edge) in &shares {
-            let target = self.number(edge.to);
-            if self.slot(target).is_none() {
-                self.extra.slots.insert(target, edge.slot);
+    /// Sends over edges that have to be read. Threads read and split in pieces, and take turns to add up.
+    fn send_read<A: Adjacency>(
+        &mut self,
+        adjacency: &A,
+        (parameters, hop): (&SpreadParameters, u32),
+        senders: &[Sender],
+        crew: &dyn Crew,
+        tally: &mut Tally,
+    ) -> Result<(), SpreadError<A::Error>> {
+        let (sums, failure) = (Mutex::new((self, tally)), Mutex::new(None));
+        crew.run(senders.len().div_ceil(PIECE_SENDERS), &|number| {
+            if failure.lock().is_some() {
+                return;
             }
-            self.arrive(target, *share);
-        }
-        shares.len() as u64
+            let first = number * PIECE_SENDERS;
+            let senders = &senders[first..senders.len().min(first + PIECE_SENDERS)];
+            let sources = Vec::from_iter(senders.iter().map(|(memory, ..)| *memory));
+            let mut piece = ReadPiece::new(parameters, senders);
+            let add_up = |piece: &mut ReadPiece<'_>| {
+                let (engine, tally) = &mut *sums.lock();
+                // Each target of an explained spread holds a predecessor, also if it stays here.
+                if parameters.explain && engine.scratch.touched.len() > SPREAD_TARGETS_MAX {
+                    *failure.lock() = Some(SpreadError::TooManyTargets);
+                    piece.shares.clear();
+                }
+                engine.add_up(piece, hop, tally);
+            };
+            let read = adjacency.visit_out_edges(&sources, &mut |position, edge| {
+                piece.push(position, &edge);
+                if piece.shares.len() >= SHARES_AT_ONCE {
+                    add_up(&mut piece);
+                }
+            });
+            piece.divide();
+            match read {
+                Ok(()) => add_up(&mut piece),
+                Err(error) => *failure.lock() = Some(SpreadError::Adjacency(error)),
+            }
+        });
+        failure.into_inner().map_or(Ok(()), Err)
     }
 
-    /// Takes out what goes to other partitions; `followed` edges carried a share.
-    fn sort_out(&mut self, followed: u64, mut outlet: impl Outlet) -> Sent {
-        if self.is_whole() {
-            return Sent {
-                kept: followed,
-                ..Sent::default()
-            };
+    /// Takes the shares that a piece has gathered.
+    fn add_up(&mut self, piece: &mut ReadPiece<'_>, hop: u32, tally: &mut Tally) {
+        tally.followed += piece.shares.len() as u64;
+        tally.looked_at += std::mem::take(&mut piece.looked_at);
+        // In a loop of their own, the cache misses of these lookups overlap.
+        let known = |(_, edge): &(u64, ReadEdge)| {
+            let number = *self.extra.numbers.get(&edge.to)?;
+            prefetch(&self.scratch.next[number as usize]);
+            Some(number)
+        };
+        let known = Vec::from_iter(piece.shares.iter().map(known));
+        for ((share, edge), known) in piece.shares.drain(..).zip(known) {
+            let (source, sender, _) = piece.senders[edge.sender as usize];
+            if let Some(last_sent) = self.scratch.last_sent.get_mut(sender as usize) {
+                // Hops are few.
+                *last_sent = hop as u8 + 1;
+            }
+            let target = self.target_number(&edge, known);
+            self.arrive(target, share);
+            if piece.parameters.explain {
+                let relation = &piece.relations[edge.relation as usize];
+                if self.is_best(target, (share, source, relation)) {
+                    self.keep_best(
+                        target,
+                        Best {
+                            share,
+                            source,
+                            relation: relation.clone(),
+                        },
+                    );
+                }
+            }
         }
-        let (own, mut sent) = (self.projected.slots, Sent::default());
+    }
+
+    /// Takes out what goes to other partitions; `followed` edges carried a share. Returns how many arrivals have
+    /// left, and [how many stay](Sent::kept).
+    fn sort_out(&mut self, followed: u64, mut outlet: impl Outlet) -> (u64, u64) {
+        if self.is_whole() {
+            return (0, followed);
+        }
+        let mut outgoing = 0;
         if self.is_large(followed) {
-            sent.outgoing =
-                outlet.take_marked(&self.projected, &mut self.scratch.marked()) as usize;
+            outgoing = outlet.take_marked(&self.projected.graph, &mut self.scratch.marked());
         } else if self.scratch.found == Found::Dense {
             self.scratch.marked();
         }
         self.scratch.list_marked();
         let mut touched = std::mem::take(&mut self.scratch.touched);
         touched.retain(|&vertex| {
-            let Some(slot) = self.slot(vertex).filter(|slot| !own.contains(*slot)) else {
+            let Some(slot) = self.slot(vertex).filter(|slot| !self.slots.contains(*slot)) else {
                 return true;
             };
             let arrival = Arrival {
                 target: self.name(vertex),
                 amount: std::mem::take(&mut self.scratch.next[vertex as usize]),
-                best: None,
+                best: self.take_best(vertex),
             };
-            sent.outgoing += 1;
+            outgoing += 1;
             outlet.send(Outgoing { slot, arrival });
             false
         });
-        sent.kept = touched.len() as u64;
         self.scratch.touched = touched;
-        sent
+        (outgoing, self.scratch.touched.len() as u64)
     }
 }
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        let mut scratch = std::mem::take(&mut self.scratch);
-        scratch.clean(self.graph().vertices() as usize);
-        self.graph().give_back(scratch);
+        if self.arrays().is_some() {
+            let mut scratch = std::mem::take(&mut self.scratch);
+            scratch.clean(self.graph().vertices() as usize);
+            self.graph().give_back(scratch);
+        }
+    }
+}
+
+struct Tally {
+    /// Edges that carried a share.
+    followed: u64,
+    /// Edges, and the memories that they leave.
+    looked_at: u64,
+}
+
+/// Splits the amounts of some senders over their edges, as these are read.
+struct ReadPiece<'a> {
+    parameters: &'a SpreadParameters,
+    senders: &'a [Sender],
+    /// The followed edges of the current sender, with their weights.
+    edges: Vec<(u64, ReadEdge)>,
+    /// The edges of the senders before it that carry a share, with that.
+    shares: Vec<(u64, ReadEdge)>,
+    /// Kept only for paths, and to break the ties of a fan limit.
+    relations: Vec<Relation>,
+    looked_at: u64,
+}
+
+struct ReadEdge {
+    /// Its position in the piece.
+    sender: u32,
+    to: MemoryHash,
+    slot: HashSlot,
+    /// Its position in the piece's relations.
+    relation: u32,
+}
+
+impl<'a> ReadPiece<'a> {
+    fn new(parameters: &'a SpreadParameters, senders: &'a [Sender]) -> Self {
+        Self {
+            parameters,
+            senders,
+            edges: Vec::new(),
+            shares: Vec::new(),
+            relations: Vec::new(),
+            looked_at: 0,
+        }
+    }
+
+    fn push(&mut self, sender: usize, edge: &OutEdge<&Relation>) {
+        let (parameters, sender) = (self.parameters, sender as u32);
+        if self.edges.last().is_some_and(|(_, it)| it.sender != sender) {
+            self.divide();
+        }
+        self.looked_at += 1;
+        if let Some(weight) = parameters.effective_weight(edge.relation, edge.weight) {
+            let keeps_relation = parameters.explain || !parameters.sends_whole_fan();
+            if keeps_relation && self.relations.last() != Some(edge.relation) {
+                self.relations.push(edge.relation.clone());
+            }
+            let edge = ReadEdge {
+                sender,
+                to: edge.to,
+                slot: edge.slot,
+                relation: self.relations.len().saturating_sub(1) as u32,
+            };
+            self.edges.push((weight.bits(), edge));
+        }
+    }
+
+    /// Ends the current sender.
+    fn divide(&mut self) {
+        let Some((_, first)) = self.edges.first() else {
+            return;
+        };
+        let (.., amount) = self.senders[first.sender as usize];
+        let key = |edge: &ReadEdge| (edge.to, &self.relations[edge.relation as usize]);
+        let tie_break = |a: &ReadEdge, b: &ReadEdge| key(a).cmp(&key(b));
+        self.parameters.divide(amount, &mut self.edges, tie_break);
+        self.shares.append(&mut self.edges);
     }
 }
 

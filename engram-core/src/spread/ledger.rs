@@ -23,6 +23,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::plan::Seed;
+use super::wire::ReportEnd;
 use crate::limits::HOPS_MAX;
 use crate::planted;
 use crate::types::{PartitionId, Unit};
@@ -111,6 +113,15 @@ impl Bound {
 }
 
 impl Accounting {
+    /// For a spread that lost nothing. Its totals are the true ones unless it ended early.
+    pub(super) fn lossless(seeds: &[Seed], end: ReportEnd) -> Self {
+        Self {
+            injected: seeds.iter().map(|it| u128::from(it.amount)).sum(),
+            bound: (end == ReportEnd::Complete).then(Bound::default),
+            ..Self::default()
+        }
+    }
+
     #[must_use]
     pub fn missing_total(&self) -> u128 {
         self.missing
@@ -174,25 +185,12 @@ impl Ledger {
     }
 }
 
-/// `G(r)`, see the module.
-pub(super) mod gain {
-    use crate::limits::HOPS_MAX;
-    use crate::types::Unit;
-
-    /// G(0) to G of the most hops there are, in Q32, rounded up.
-    pub(in crate::spread) fn table(decay: Unit) -> Vec<u128> {
-        let one = u128::from(Unit::ONE.bits());
-        let mut gains = vec![one];
-        for _ in 0..HOPS_MAX {
-            let last = gains[gains.len() - 1];
-            gains.push(one + (last * u128::from(decay.bits())).div_ceil(one));
-        }
-        gains
-    }
-
-    pub(in crate::spread) fn of(table: &[u128], remaining: u32) -> u128 {
-        table[(remaining as usize).min(table.len() - 1)]
-    }
+/// G(0) to G of the most hops there are, in Q32, rounded up; see the module.
+fn gains(decay: Unit) -> Vec<u128> {
+    let one = u128::from(Unit::ONE.bits());
+    let next = |last: &u128| Some(one + (last * u128::from(decay.bits())).div_ceil(one));
+    let gains = std::iter::successors(Some(one), next);
+    gains.take(HOPS_MAX as usize + 1).collect()
 }
 
 /// amount x gain, rounded up.
@@ -204,9 +202,9 @@ fn weigh(amount: u128, gain: u128) -> u128 {
 }
 
 fn bound(missing: &Cells, pruned: &ByRemaining, decay: Unit) -> Bound {
-    let gains = gain::table(decay);
+    let gains = gains(decay);
     let one = u128::from(Unit::ONE.bits());
-    let gain = |remaining: u32| gain::of(&gains, remaining);
+    let gain = |remaining: u32| gains[remaining.min(HOPS_MAX) as usize];
     let anywhere = pruned.iter().fold(0_u128, |sum, (remaining, amount)| {
         sum.saturating_add(weigh(*amount, gain(*remaining)))
     });

@@ -1,18 +1,18 @@
-//! Spreading activation: the reference semantics on one partition, and the same across many.
+//! Spreading activation, on one partition and across many.
 //!
-//! [`spread`] is the oracle: one adjacency, no messages; [`run`] does the same on a [`Projection`],
-//! the graph as arrays. [`Participant`] and [`Coordinator`] are
-//! the `exact` protocol as pure steps (ADR 0005): the node feeds them frames and reports, in any
-//! order and any number of times, and carries what they emit. Integers only, every rounding is
-//! floor, sums commute: both give the same bits on every layout, and so do the rounds of `sparse`,
-//! which involve only the nodes that activation reaches. All of them, and the `async` and
-//! directed spreads, take the rules from `rules.rs`; docs/internals/protocols/spread.md describes them.
+//! There is one kernel, `engine`, which processes a hop at a partition by the rules of `rules.rs`
+//! (docs/internals/protocols/spread.md). Integers only, every rounding is floor, sums commute: an `exact`
+//! spread gives the same bits on every layout.
+//!
+//! [`run`] spreads over one adjacency. Across partitions, each node runs a [`Participant`], a pure step machine
+//! (ADR 0005). Its frames go straight to the other participants, whose reports a [`Coordinator`] merges, or they go
+//! through a [`RoundCoordinator`], which involves only the nodes that activation reaches (ADR 0045).
+//! [`DirectedSpread`] fetches the edges instead, and runs the kernel on them in one place.
 //!
 //! Nothing here does I/O except through [`Adjacency`], which the caller pins to one state of its
 //! partition for the length of the query.
 
 mod annex;
-mod board;
 mod coordinator;
 mod crew;
 mod dictionary;
@@ -27,51 +27,33 @@ mod parameters;
 mod participant;
 mod plan;
 mod projection;
-mod push;
 mod ranking;
 mod reference;
 mod refractory;
-mod roster;
+mod rounds;
 mod rules;
-mod scanner;
 mod scratch;
-mod seen;
-mod sparse;
 mod split;
 mod wire;
-mod workbench;
 
-pub use coordinator::{Coordinator, CoordinatorError, Directions, Finished, SpreadPlan};
+pub use coordinator::{Coordinator, CoordinatorError, Directions, Finished};
 pub use crew::{Alone, Crew};
 pub use directed::{DirectedError, DirectedOutcome, DirectedSpread};
-pub use ledger::{Accounting, Bound, ByRemaining, Cell, Cells, INJECTED_MAX};
+pub use ledger::{Accounting, Bound, Cell, Cells, INJECTED_MAX};
 pub use outcome::{Activated, HopStats, PathStep, SpreadOutcome};
-#[doc(hidden)]
-pub use packed::PackedFrame;
+pub use packed::Frame;
 pub use parameters::{Normalization, SpreadParameters, SpreadParametersError};
-pub use participant::{Pace, Participant, ParticipantError, Received, Step};
-pub use plan::PlanError;
+pub use participant::{Delivery, Pace, Participant, Step};
+pub use plan::{PartitionPlan, PlanError, Seed, SpreadMode, SpreadPlan};
+pub(crate) use projection::ProjectionError;
 pub(crate) use projection::StoredProjection;
-pub use projection::{
-    ChangedVertices, PROJECTION_MAX, Projected, ProjectedEdge, Projection, ProjectionBuilder,
-    ProjectionBytes, ProjectionError,
-};
-pub use push::{
-    CREDIT_START, NotLinear, Push, PushCoordinator, PushReport, PushReportError, PushSection,
-    PushStep, Pusher, PusherError, check_rules,
-};
+pub use projection::{ChangedVertices, Projected, Projection, ProjectionBuilder};
 pub use ranking::Rank;
 pub use reference::{Activation, SpreadError, activate, run, spread};
 pub use refractory::{Claim, Firing, Firings};
-pub use scanner::{Scan, ScannedEdge, ScannedPiece};
-#[doc(hidden)]
-pub use sparse::{
-    Next, Round, RoundCoordinator, RoundError, RoundParticipant, RoundReply, RoundRules,
-};
-pub use wire::{
-    Arrival, Best, Control, Frame, ParticipantPlan, PartitionPlan, QueryId, Report, ReportEnd,
-    Section, Seed, SpreadMode, SpreadStart, TraceEntry, WireError,
-};
+pub use rounds::{Next, Round, RoundCoordinator};
+pub use rules::{NotLinear, check_rules};
+pub use wire::{Arrival, Best, Content, Message, QueryId, Report, ReportEnd, WireError};
 
 use std::sync::Arc;
 
@@ -82,8 +64,8 @@ pub const ONE: u64 = 1 << 32;
 
 /// The graph of one partition as one query sees it: live edges at one pinned state, weights after
 /// decay at the query's `now`, memories after its filter.
-pub trait Adjacency {
-    type Error;
+pub trait Adjacency: Sync {
+    type Error: Send;
 
     /// Whether the memory exists here and passes the query's filter.
     ///
@@ -97,6 +79,24 @@ pub trait Adjacency {
     /// # Errors
     /// When the store cannot be read.
     fn out_edges(&self, memory: MemoryHash, sink: &mut Vec<OutEdge>) -> Result<(), Self::Error>;
+
+    /// As [`Self::out_edges`], for ascending `sources`. `visit` gets each edge with the position of its source,
+    /// and the edges of one source one after the other.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    fn visit_out_edges(
+        &self,
+        sources: &[MemoryHash],
+        visit: &mut dyn FnMut(usize, OutEdge<&Relation>),
+    ) -> Result<(), Self::Error> {
+        let mut edges = Vec::new();
+        for (position, source) in sources.iter().enumerate() {
+            self.out_edges(*source, &mut edges)?;
+            edges.drain(..).for_each(|it| visit(position, it.lend()));
+        }
+        Ok(())
+    }
 
     /// The id of a memory that resolved.
     ///
@@ -116,22 +116,28 @@ pub trait Adjacency {
     fn projected(&self) -> Option<&Arc<Projected>> {
         None
     }
-
-    /// The same graph for reading many memories at once, where it has no arrays.
-    fn scanned(&self) -> Option<&dyn Scan<Error = Self::Error>> {
-        None
-    }
 }
 
 /// A live edge as spreading needs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutEdge {
+pub struct OutEdge<R = Relation> {
     pub to: MemoryHash,
     /// Hash slot of the target's id, which cannot be had from its hash.
     pub slot: HashSlot,
-    pub relation: Relation,
+    pub relation: R,
     /// After decay; the relation's factor is applied by spreading.
     pub weight: Unit,
+}
+
+impl OutEdge {
+    pub(crate) fn lend(&self) -> OutEdge<&Relation> {
+        OutEdge {
+            to: self.to,
+            slot: self.slot,
+            relation: &self.relation,
+            weight: self.weight,
+        }
+    }
 }
 
 #[cfg(test)]

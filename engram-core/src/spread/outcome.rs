@@ -62,10 +62,10 @@ pub(super) fn edges_followed(hops: &[HopStats]) -> u64 {
 }
 
 /// The most activated: greatest total, then least hash.
-pub(super) fn most_activated(
-    totals: impl IntoIterator<Item = (MemoryHash, u64)>,
+pub(super) fn most_activated<K: Ord>(
+    totals: impl IntoIterator<Item = (K, u64)>,
     limit: usize,
-) -> Vec<(MemoryHash, u64)> {
+) -> Vec<(K, u64)> {
     let mut top = Top::new(limit);
     for (memory, total) in totals {
         top.offer(total, memory);
@@ -168,10 +168,6 @@ impl Trace {
                 .into_iter()
                 .map(|entry| ((entry.memory, entry.hop), (entry.amount, entry.best))),
         );
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 
     /// The strongest path: from the hop in which most counted for the memory (the least of

@@ -1,25 +1,22 @@
-//! A [`Frame`] whose arrivals stay encoded from the hop that sends them to the hop that takes them in.
+//! A [`Frame`], whose arrivals stay encoded from the hop that sends them to the hop that takes them in.
 //!
 //! A large spread passes on an arrival for every few edges that it follows. As values, these take three times the memory
-//! and cost more than the edges. The bytes are those of [`Frame::encode`], so nodes of every release read them,
-//! unless an [`Annex`] follows.
+//! and cost more than the edges.
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::annex::Annex;
-use super::ledger::{Cell, Cells, book};
+use super::dictionary::Numbering;
+use super::numbered::Numbered;
 use super::outcome::HopStats;
-use super::wire::{
-    Arrival, Best, Frame, QueryId, Section, VERSION, WireError, check_relation, decode_with,
-    encode, take,
-};
-use crate::limits::SPREAD_FRAME_BYTES_MAX;
-use crate::types::{MemoryHash, NodeId, PartitionId};
+use super::wire::{Arrival, Best, appended};
+use crate::types::{MemoryHash, Relation};
 
-/// The format version of a frame with an annex, which nodes read since release 0.4.
-const ANNEXED_VERSION: u8 = 4;
 /// Room for a hash, an amount of 64 bits in groups of seven, and the byte that says "no predecessor".
 const PLAIN_BYTES: usize = 16 + 10 + 1;
+/// Room that a section begins with. Most sections of a small spread never need more.
+const FIRST_BYTES: usize = 256;
 
 /// Arrivals in their encoding.
 #[derive(Clone, Debug, Default)]
@@ -48,9 +45,16 @@ impl Arrivals {
         self.bytes.extend_from_slice(&plain);
         self.bytes.truncate(end);
         if let Some(best) = &arrival.best {
-            append(&mut self.bytes, best);
+            self.bytes = appended(std::mem::take(&mut self.bytes), best);
         }
         self.count(arrival);
+    }
+
+    pub fn append(&mut self, other: &Self) {
+        self.bytes.extend_from_slice(&other.bytes);
+        self.len += other.len;
+        self.explained += other.explained;
+        self.sum += other.sum;
     }
 
     #[inline]
@@ -65,18 +69,26 @@ impl Arrivals {
         std::iter::from_fn(move || take_arrival(&mut bytes))
     }
 
-    /// Takes `len` arrivals off the front of `bytes`.
-    fn take(bytes: &mut &[u8], len: u64) -> Result<Self, String> {
-        let (mut arrivals, all) = (Self::default(), *bytes);
-        for _ in 0..len {
-            let arrival = take_arrival(bytes).ok_or("an arrival is cut or malformed")?;
-            if let Some(best) = &arrival.best {
-                check_relation(&best.relation)?;
-            }
-            arrivals.count(&arrival);
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (mut arrivals, mut rest) = (Self::default(), bytes);
+        while !rest.is_empty() {
+            arrivals.count(&take_arrival(&mut rest)?);
         }
-        arrivals.bytes = all[..all.len() - bytes.len()].to_vec();
-        Ok(arrivals)
+        arrivals.bytes = bytes.to_vec();
+        Some(arrivals)
+    }
+}
+
+impl Serialize for Arrivals {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.bytes)
+    }
+}
+
+impl<'de> Deserialize<'de> for Arrivals {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::decode(<&[u8]>::deserialize(deserializer)?)
+            .ok_or_else(|| D::Error::custom("an arrival is cut or malformed"))
     }
 }
 
@@ -99,7 +111,7 @@ fn take_arrival(bytes: &mut &[u8]) -> Option<Arrival> {
     *bytes = rest;
     let best = match has_best {
         0 => None,
-        1 => Some(take::<Best>(bytes).ok()?),
+        1 => Some(take_best(bytes)?),
         _ => return None,
     };
     Some(Arrival {
@@ -109,147 +121,123 @@ fn take_arrival(bytes: &mut &[u8]) -> Option<Arrival> {
     })
 }
 
-fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
-    let written = postcard::to_extend(value, std::mem::take(bytes));
-    assert!(written.is_ok(), "memory takes every message");
-    *bytes = written.unwrap_or_default();
+fn take_best(bytes: &mut &[u8]) -> Option<Best> {
+    let (best, rest): (Best, _) = postcard::take_from_bytes(bytes).ok()?;
+    *bytes = rest;
+    Relation::is_name(best.relation.as_str()).then_some(best)
 }
 
-/// As [`Section`].
-#[derive(Clone, Debug)]
-pub(super) struct PackedSection {
-    pub from: PartitionId,
-    pub to: PartitionId,
-    pub arrivals: Arrivals,
-}
-
-/// As [`Frame`], in which the fields are described.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct PackedFrame {
-    pub query: QueryId,
-    pub attempt: u32,
-    pub source: NodeId,
+/// What arrives at one partition from one other in one hop.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Section {
+    /// The places of the partitions in the plan. Seeds, and what a coordinator has merged, come from none.
+    pub from: Option<usize>,
+    pub to: usize,
     pub hop: u32,
-    pub(super) lamport: u64,
-    pub(super) sequence: u64,
-    pub(super) credit: u64,
-    pub(super) activated: u64,
-    pub(super) emitted: u64,
-    pub(super) stats: HopStats,
-    #[serde(skip)]
-    pub(super) sections: Vec<PackedSection>,
-    #[serde(skip)]
+    pub named: Arrivals,
+    /// With the numbering of the arrays of `to`.
+    pub numbered: Option<Box<(Numbering, Numbered)>>,
+}
+
+impl Section {
+    pub fn amounts(&self) -> u64 {
+        self.named.len + self.numbered.as_ref().map_or(0, |it| it.1.len)
+    }
+
+    pub fn sum(&self) -> u128 {
+        self.named.sum + self.numbered.as_ref().map_or(0, |it| it.1.sum)
+    }
+}
+
+/// The sections of one hop while they are filled, source by source. A partition that gets nothing has none.
+pub(super) struct Sections {
+    from: Option<usize>,
+    hop: u32,
+    /// By place: one more than the position of its latest section, or 0.
+    positions: Vec<u32>,
+    /// The sections before this position are of earlier sources.
+    first: u32,
+    sections: Vec<Section>,
+}
+
+impl Sections {
+    /// Until [`Self::begin`], its sections have no source.
+    pub fn new(places: usize, hop: u32) -> Self {
+        Self {
+            from: None,
+            hop,
+            positions: vec![0; places],
+            first: 0,
+            sections: Vec::new(),
+        }
+    }
+
+    /// Goes on with the sections of another source.
+    pub fn begin(&mut self, from: usize) {
+        (self.from, self.first) = (Some(from), self.sections.len() as u32);
+    }
+
+    /// Those of the current source.
+    pub fn current(&self) -> &[Section] {
+        &self.sections[self.first as usize..]
+    }
+
+    #[inline]
+    pub fn to(&mut self, to: usize) -> &mut Section {
+        if self.positions[to] <= self.first {
+            self.open(to);
+        }
+        &mut self.sections[self.positions[to] as usize - 1]
+    }
+
+    #[cold]
+    fn open(&mut self, to: usize) {
+        self.sections.push(Section {
+            from: self.from,
+            to,
+            hop: self.hop,
+            named: Arrivals {
+                bytes: Vec::with_capacity(FIRST_BYTES),
+                ..Arrivals::default()
+            },
+            numbered: None,
+        });
+        self.positions[to] = self.sections.len() as u32;
+    }
+
+    pub fn finish(self) -> Vec<Section> {
+        self.sections
+    }
+}
+
+/// Activation from one node to another.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Frame {
+    /// The hop at which the activation arrives. It is 1 in `async` mode, where each section has its own.
+    pub hop: u32,
+    /// Tells the frames of one source to one receiver apart.
+    pub sequence: u32,
+    /// Distinct memories activated at the source up to the hop before.
+    pub activated: u64,
+    /// Arrivals that the source has for this hop, kept or sent to anybody; 0 at all sources ends the spread.
+    pub emitted: u64,
+    /// What the source did in the hop before.
+    pub stats: HopStats,
+    pub(super) sections: Vec<Section>,
     pub(super) annex: Annex,
 }
 
-impl PackedFrame {
+impl Frame {
+    pub(super) fn of(sections: Vec<Section>) -> Self {
+        Self {
+            sections,
+            ..Self::default()
+        }
+    }
+
     /// How many it carries. An entry of a dictionary counts as one.
-    #[must_use]
-    pub fn arrivals(&self) -> u64 {
-        self.sections.iter().map(|it| it.arrivals.len).sum::<u64>() + self.annex.items()
-    }
-
-    /// Books the activation that it carries.
-    pub(super) fn book(&self, cells: &mut Cells, remaining: u32) {
-        let named = (self.sections.iter()).map(|it| (it.from, it.to, it.arrivals.sum));
-        let numbered = (self.annex.arrivals.iter()).map(|it| (it.from, it.to, it.content.1.sum));
-        for (from, to, amount) in named.chain(numbered) {
-            let cell = Cell {
-                from: Some(from),
-                to,
-                remaining,
-            };
-            book(cells, cell, amount);
-        }
-    }
-
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = encode(&(self, self.sections.len()));
-        let heads = self.sections.len() * 3 * 10;
-        let bodies = self.sections.iter().map(|it| it.arrivals.bytes.len());
-        bytes.reserve_exact(heads + bodies.sum::<usize>());
-        for PackedSection { from, to, arrivals } in &self.sections {
-            append(&mut bytes, &(from, to, arrivals.len));
-            bytes.extend_from_slice(&arrivals.bytes);
-        }
-        if !self.annex.is_empty() {
-            bytes[0] = ANNEXED_VERSION;
-            append(&mut bytes, &self.annex);
-        }
-        bytes
-    }
-
-    /// # Errors
-    /// When the bytes are too many, of another version, cut or malformed.
-    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let has_annex = bytes.first() == Some(&ANNEXED_VERSION);
-        let version = if has_annex { ANNEXED_VERSION } else { VERSION };
-        decode_with(
-            ("spread frame", version),
-            bytes,
-            SPREAD_FRAME_BYTES_MAX,
-            |bytes| {
-                let (mut frame, sections): (Self, usize) = take(bytes)?;
-                for _ in 0..sections {
-                    let (from, to, len) = take(bytes)?;
-                    let arrivals = Arrivals::take(bytes, len)?;
-                    frame.sections.push(PackedSection { from, to, arrivals });
-                }
-                if has_annex {
-                    frame.annex = take(bytes)?;
-                }
-                Ok(frame)
-            },
-        )
-    }
-}
-
-impl From<Frame> for PackedFrame {
-    fn from(frame: Frame) -> Self {
-        let pack = |Section { from, to, arrivals }| {
-            let (values, mut arrivals) = (arrivals, Arrivals::default());
-            values.iter().for_each(|arrival| arrivals.push(arrival));
-            PackedSection { from, to, arrivals }
-        };
-        Self {
-            query: frame.query,
-            attempt: frame.attempt,
-            source: frame.source,
-            hop: frame.hop,
-            lamport: frame.lamport,
-            sequence: frame.sequence,
-            credit: frame.credit,
-            activated: frame.activated,
-            emitted: frame.emitted,
-            stats: frame.stats,
-            sections: frame.sections.into_iter().map(pack).collect(),
-            annex: Annex::default(),
-        }
-    }
-}
-
-impl From<PackedFrame> for Frame {
-    fn from(frame: PackedFrame) -> Self {
-        let unpack = |PackedSection { from, to, arrivals }| Section {
-            from,
-            to,
-            arrivals: arrivals.iter().collect(),
-        };
-        Self {
-            query: frame.query,
-            attempt: frame.attempt,
-            source: frame.source,
-            hop: frame.hop,
-            lamport: frame.lamport,
-            sequence: frame.sequence,
-            credit: frame.credit,
-            activated: frame.activated,
-            emitted: frame.emitted,
-            stats: frame.stats,
-            sections: frame.sections.into_iter().map(unpack).collect(),
-        }
+    pub(super) fn amounts(&self) -> u64 {
+        self.sections.iter().map(Section::amounts).sum::<u64>() + self.annex.items()
     }
 }
 
@@ -259,7 +247,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::types::Relation;
+
+    impl FromIterator<Arrival> for Arrivals {
+        fn from_iter<T: IntoIterator<Item = Arrival>>(values: T) -> Self {
+            let mut arrivals = Self::default();
+            values.into_iter().for_each(|it| arrivals.push(&it));
+            arrivals
+        }
+    }
 
     fn arrival() -> impl Strategy<Value = Arrival> {
         let parts = (any::<[u8; 16]>(), any::<u64>(), 0..64, any::<bool>());
@@ -276,32 +271,22 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_writes_and_accepts_the_same_bytes_as_a_frame(
+        fn a_frame_returns_its_arrivals_and_refuses_cut_bytes(
             sections in vec(vec(arrival(), 0..5), 0..4),
-            (place, byte) in (any::<prop::sample::Index>(), any::<u8>()),
+            place in any::<prop::sample::Index>(),
         ) {
-            let (from, to) = (PartitionId(1), PartitionId(300));
+            let section = |values: &Vec<Arrival>| Section { named: values.iter().cloned().collect(), ..Section::default() };
             let frame = Frame {
-                query: QueryId([1; 16]),
-                attempt: 2,
-                source: NodeId(3),
-                hop: 4,
-                lamport: 5,
-                sequence: 6,
-                credit: 7,
-                activated: 8,
                 emitted: 900,
-                stats: HopStats::default(),
-                sections: Vec::from_iter(sections.into_iter().map(|arrivals| Section { from, to, arrivals })),
+                sections: sections.iter().map(section).collect(),
+                ..Frame::default()
             };
-            let mut bytes = frame.encode();
-            prop_assert_eq!(&PackedFrame::from(frame.clone()).encode(), &bytes);
-            prop_assert_eq!(PackedFrame::decode(&bytes).map(Frame::from), Ok(frame));
-            let place = place.index(bytes.len());
-            prop_assert!(PackedFrame::decode(&bytes[..place]).is_err());
-            bytes[place] = byte;
-            let packed = PackedFrame::decode(&bytes).map(Frame::from);
-            prop_assert_eq!(packed.ok(), Frame::decode(&bytes).ok());
+            let bytes = appended(Vec::new(), &frame);
+            let decoded: Frame = postcard::from_bytes(&bytes).unwrap();
+            prop_assert_eq!(&appended(Vec::new(), &decoded), &bytes);
+            let arrivals = decoded.sections.iter().map(|it| Vec::from_iter(it.named.iter()));
+            prop_assert_eq!(Vec::from_iter(arrivals), sections);
+            prop_assert!(postcard::from_bytes::<Frame>(&bytes[..place.index(bytes.len())]).is_err());
         }
     }
 }

@@ -1,725 +1,503 @@
-//! A node's part of an `exact` spread, as a pure step: frames in, frames and one report out.
+//! A node's part of a spread, as a pure step machine: frames in, frames and reports out.
 //!
 //! ```text
-//! new ── begin: hop 0 ──▶ waiting for hop h ── all frames of hop h ──▶ process h, send h + 1 ─┐
-//!            │                    ▲                     │                                     │
-//!            │                    └─────────────────────┼─────────────────────────────────────┘
-//!            └── nothing to follow ──▶ done: report ◀───┘ last hop, nothing sent, or too many
+//!  ┌──▶ awaiting ── the frames of a hop ──▶ processing ── last hop ──▶ reporting ──▶ done
+//!  │        └────── they say that the spread ends ──┼──────────────────────▲
+//!  └──────────────── frames for the next hop ───────┘
 //! ```
 //!
-//! Its own frame is handed over inside. A peer can be at most one hop ahead, because it needs
-//! this participant's frame for each hop; frames of two hops are kept, no more.
+//! A participant waits for one frame from each of its *peers* in each hop, and sends one to each. With direct
+//! delivery the peers are all participants; its own frame is handed over inside. A peer can then be at most one hop
+//! ahead, because it needs this participant's frame for each hop. In rounds the only peer is the coordinator,
+//! which skips the hops in which this node has no work.
 //!
-//! At a quick pace a step ends before what takes longer than a moment ([`Pace`]), so that a caller
-//! needs another thread only for that.
+//! In `async` mode it waits for nobody. A *pass* processes whatever has arrived, from the earliest hop to the last,
+//! and ends with the frames that are not empty and with a report. Then the participant awaits more.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use super::Adjacency;
 use super::annex::{Annex, Annexes, has_questions};
-use super::board::{BoardError, Outgoing};
-use super::crew::{Alone, Crew};
-use super::engine::Outlet;
+use super::crew::Crew;
 use super::ledger::{ByRemaining, Cell, Cells, book, book_remaining};
-use super::local::{Local, QUICK_MAX, is_quick, report};
+use super::local::Locals;
 use super::outcome::{HopStats, add_hops};
-use super::packed::{Arrivals, PackedFrame, PackedSection};
-use super::plan::{Place, PlanError, SlotTable};
-use super::projection::Projected;
-use super::scratch::Marked;
-use super::seen::Seen;
-use super::wire::{
-    Arrival, Control, Frame, ParticipantPlan, Report, ReportEnd, SpreadMode, SpreadStart,
-};
-use super::workbench::Workbench;
-use crate::limits;
+use super::packed::{Frame, Section};
+use super::plan::{PlanError, SpreadPlan};
+use super::reference::SpreadError;
+use super::rounds::FrontierLimit;
+use super::wire::{Content, Message, Report, ReportEnd};
 use crate::planted;
 use crate::types::{NodeId, PartitionId};
 
-/// For each participant, one for each pair of a partition here and one there, in the order of the plan.
-type Sections = Vec<Vec<PackedSection>>;
+/// Arrivals that a quick step takes in, and memories and edges that it looks at in a hop: some ten
+/// microseconds.
+const QUICK_MAX: u64 = if cfg!(test) { 8 } else { 4_096 };
 
-/// One node's partitions in one attempt of one query.
+/// One node's partitions in one attempt of one query. After an error of [`Self::advance`] it is lost.
 pub struct Participant<A> {
-    start: SpreadStart,
-    /// Index of this node among the participants.
-    me: usize,
-    slots: SlotTable,
-    /// In the order of the plan.
-    partitions: Vec<Local<A>>,
+    plan: SpreadPlan,
+    node: NodeId,
+    /// Set in rounds.
+    frontier_limit: Option<FrontierLimit>,
+    /// Without the excluded.
+    peers: BTreeSet<NodeId>,
+    has_exclusions: bool,
+    locals: Locals<A>,
     phase: Phase,
-    pace: Pace,
-    /// Frames of the awaited hop and of the one after it, by source.
-    inbox: BTreeMap<u32, BTreeMap<NodeId, PackedFrame>>,
-    /// The frames to send, if the caller takes them from here instead of from each [`Step`].
-    outbox: Option<Vec<(NodeId, PackedFrame)>>,
+    /// The hop of the frames that were sent last, and that are awaited.
+    awaited: u32,
+    /// Frames with their sources, by the hop at which their activation arrives.
+    inbox: BTreeMap<u32, Vec<(NodeId, Frame)>>,
+    /// The source and the sequence of each frame that was taken.
+    seen: BTreeSet<(NodeId, u32)>,
+    /// What the next frame to each peer carries.
+    outbox: BTreeMap<NodeId, Vec<Section>>,
+    /// Numbers its frames and reports.
+    sequence: u32,
     /// `None` sends all arrivals by hash.
     annexes: Option<Annexes>,
     hops: Vec<HopStats>,
-    /// Distinct memories activated here so far.
-    activated: u64,
-    lamport: u64,
-    sequence: u64,
-    crew: Arc<dyn Crew + Send>,
-    excluded: BTreeSet<NodeId>,
-    controls: Seen,
-    /// The last hop for which frames were sent.
-    emitted_hop: u32,
-    /// Between partitions; what stays in one is neither.
+    /// Between partitions; what stays in one is neither. Rounds keep no account, since they allow no loss.
     sent: Cells,
     consumed: Cells,
-    rounding: ByRemaining,
+    pruned: ByRemaining,
+}
+
+/// How frames travel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// From each participant to each other.
+    Direct,
+    /// Through a [`RoundCoordinator`](super::RoundCoordinator).
+    Rounds,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    Created,
-    Awaiting {
-        hop: u32,
-    },
-    /// A quick step has left this.
-    Held(Rest),
-    Done,
-    Failed,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Rest {
-    /// The frames of the hop are there.
-    Frames(u32),
+    Awaiting,
     /// What arrived for the hop was taken in.
-    Hop(u32),
-    Report(ReportEnd),
+    Processing(u32),
+    Reporting(ReportEnd),
+    Done,
 }
 
-/// How far a step goes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// How far a step goes, so that a caller needs another thread only for what takes long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
     /// As far as the frames reach.
-    #[default]
     Whole,
     /// Up to what takes longer than a moment, or reads the store.
     Quick,
-}
-
-/// What became of a frame.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Received {
-    #[default]
-    Accepted,
-    /// Had already, or no longer needed.
-    Repeated,
-    /// Of another query or attempt.
-    Foreign,
 }
 
 /// What to do after a step.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Step {
-    pub received: Received,
-    /// To send, one per other participant and hop. Sending twice does no harm.
-    pub frames: Vec<(NodeId, Frame)>,
-    /// To send to the coordinator: this participant is done.
-    pub report: Option<Report>,
+    /// To send. A round has one, its reply, unless the spread has become too large for rounds.
+    pub messages: Vec<(NodeId, Message)>,
     /// Hops that are complete everywhere, as far as this participant learned it in this step. The
     /// last one is known from the reports alone.
     pub hops: Vec<HopStats>,
-}
-
-/// Why a step failed.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ParticipantError<E> {
-    /// Nothing was changed.
-    #[error("invalid frame from node {source_node}: {reason}")]
-    BadFrame {
-        source_node: NodeId,
-        reason: &'static str,
-    },
-    /// The participant is lost; the coordinator must be told.
-    #[error("one hop reaches more than {max} memories", max = limits::SPREAD_TARGETS_MAX)]
-    TooManyTargets,
-    /// The participant is lost; the coordinator must be told.
-    #[error("reading the graph failed")]
-    Adjacency(E),
-}
-
-impl<E> From<BoardError<E>> for ParticipantError<E> {
-    fn from(error: BoardError<E>) -> Self {
-        match error {
-            BoardError::Adjacency(error) => Self::Adjacency(error),
-            BoardError::TooManyTargets => Self::TooManyTargets,
-        }
-    }
-}
-
-/// Sorts what one partition sends in a hop into the next frames.
-struct Sorter<'a> {
-    /// The partition, after its place among those of this node.
-    from: (usize, PartitionId),
-    remaining: u32,
-    participants: &'a [ParticipantPlan],
-    slots: &'a SlotTable,
-    sections: &'a mut Sections,
-    annexes: Option<&'a mut Annexes>,
-    /// Takes what goes to partitions that nobody serves.
-    sent: &'a mut Cells,
-    is_large: bool,
-}
-
-impl Sorter<'_> {
-    /// After the hop: what went by hash brings the next page of a dictionary nearer.
-    fn count_named(&self, projected: &Projected) {
-        let Some(annexes) = self.annexes.as_deref().filter(|_| self.is_large) else {
-            return;
-        };
-        for (node, sections) in self.participants.iter().zip(self.sections.iter()) {
-            let own = &sections[self.from.0 * node.partitions.len()..];
-            for (to, section) in node.partitions.iter().zip(own) {
-                annexes.count_named(projected, to, section.arrivals.len);
-            }
-        }
-    }
-}
-
-impl Outlet for &mut Sorter<'_> {
-    #[inline]
-    fn send(&mut self, Outgoing { slot, arrival }: Outgoing) {
-        let (index, from) = self.from;
-        match self.slots.place(slot) {
-            Place::At { node, partition } => {
-                let place = index * self.participants[node].partitions.len() + partition;
-                self.sections[node][place].arrivals.push(&arrival);
-            }
-            Place::Unreachable(to) => {
-                let cell = Cell {
-                    from: Some(from),
-                    to,
-                    remaining: self.remaining,
-                };
-                book(self.sent, cell, u128::from(arrival.amount));
-            }
-        }
-    }
-
-    fn take_marked(&mut self, projected: &Projected, amounts: &mut Marked<'_>) -> u64 {
-        self.is_large = true;
-        match &mut self.annexes {
-            Some(annexes) => annexes.number((self.from.1, projected), amounts, self.participants),
-            None => 0,
-        }
-    }
+    /// A quick step has left something for one at [`Pace::Whole`].
+    pub is_held: bool,
 }
 
 impl<A: Adjacency> Participant<A> {
-    /// `partitions` are those that the plan gives to `node`, in any order.
-    ///
     /// # Errors
-    /// When the start makes no sense, or does not fit the node and its partitions.
-    pub fn new(
-        start: SpreadStart,
-        node: NodeId,
-        partitions: Vec<(PartitionId, A)>,
-    ) -> Result<Self, PlanError> {
-        let (me, slots, ordered) = start.seat(node, partitions)?;
-        if start.mode != SpreadMode::Exact {
-            return Err(PlanError::WrongMode);
+    /// When the plan makes no sense, or does not fit the node.
+    pub fn new(plan: SpreadPlan, node: NodeId, delivery: Delivery) -> Result<Self, PlanError> {
+        plan.check()?;
+        let nodes = plan.nodes();
+        if !nodes.contains(&node) {
+            return Err(PlanError::NotAParticipant(node));
         }
-        let local = |(partition, adjacency)| Local::new(partition, adjacency, &start.parameters);
-        let partitions = ordered.into_iter().map(local).collect();
+        let is_direct = delivery == Delivery::Direct;
+        let mut inbox = BTreeMap::new();
+        if is_direct {
+            let sections = plan.seed_sections();
+            if sections.iter().any(|it| plan.node_at(it.to) != Some(node)) {
+                return Err(PlanError::ForeignSeed);
+            }
+            inbox.insert(0, vec![(node, Frame::of(sections))]);
+        }
+        // Only the frames from hop 2 on can have numbers, and only between partitions.
+        let has_numbers = plan.parameters.hops > 1 && plan.partitions.len() > 1;
         Ok(Self {
-            start,
-            me,
-            slots,
-            partitions,
-            phase: Phase::Created,
-            pace: Pace::default(),
-            inbox: BTreeMap::new(),
-            outbox: None,
-            annexes: None,
-            hops: Vec::new(),
-            activated: 0,
-            lamport: 0,
+            node,
+            frontier_limit: (!is_direct).then(|| FrontierLimit::new(&plan, nodes.len())),
+            peers: match delivery {
+                Delivery::Direct => nodes,
+                Delivery::Rounds => BTreeSet::from([plan.coordinator]),
+            },
+            has_exclusions: false,
+            locals: Locals::new(),
+            phase: Phase::Awaiting,
+            awaited: u32::from(is_direct),
+            inbox,
+            seen: BTreeSet::new(),
+            outbox: BTreeMap::new(),
             sequence: 0,
-            crew: Arc::new(Alone),
-            excluded: BTreeSet::new(),
-            controls: Seen::default(),
-            emitted_hop: 0,
+            annexes: (is_direct && has_numbers && !plan.is_async()).then(Annexes::default),
+            hops: Vec::new(),
             sent: Cells::new(),
             consumed: Cells::new(),
-            rounding: ByRemaining::new(),
+            pruned: ByRemaining::new(),
+            plan,
         })
     }
 
-    /// The threads that work on its hops; without this, the calling one alone.
-    pub fn set_crew(&mut self, crew: Arc<dyn Crew + Send>) {
-        self.crew = crew;
-    }
-
-    /// From now on the frames of a step stay packed, and wait for [`Self::take_packed_frames`].
-    #[doc(hidden)]
-    pub fn keep_frames_packed(&mut self) {
-        self.outbox.get_or_insert_default();
-    }
-
-    /// As [`Self::keep_frames_packed`], and large hops address memories by their vertex numbers. Call it before
-    /// [`Self::begin`], and only if all participants are of release 0.4 or later.
-    #[doc(hidden)]
-    pub fn use_dictionaries(&mut self) {
-        self.keep_frames_packed();
-        let participants = self.start.participants.len();
-        // Only the frames from hop 2 on can have numbers.
-        if self.start.parameters.hops > 1 && (participants > 1 || self.partitions.len() > 1) {
-            self.annexes = Some(Annexes::new(participants));
-        }
-    }
-
-    #[doc(hidden)]
-    pub fn take_packed_frames(&mut self) -> Vec<(NodeId, PackedFrame)> {
-        self.outbox.as_mut().map(std::mem::take).unwrap_or_default()
-    }
-
-    /// How far the next steps go.
-    pub fn set_pace(&mut self, pace: Pace) {
-        self.pace = pace;
-    }
-
-    /// Whether a quick step has left something for [`Self::go_on`].
     #[must_use]
-    pub fn is_held(&self) -> bool {
-        matches!(self.phase, Phase::Held(_))
+    pub fn plan(&self) -> &SpreadPlan {
+        &self.plan
     }
 
-    /// Does what a quick step has left, and goes on from there as far as the frames reach.
-    ///
-    /// # Errors
-    /// When a hop cannot be processed; the participant is lost then.
-    pub fn go_on(&mut self) -> Result<Step, ParticipantError<A::Error>> {
-        let mut step = Step::default();
-        let Phase::Held(rest) = self.phase else {
-            return Ok(step);
-        };
-        let pace = std::mem::take(&mut self.pace);
-        let step = self.guarded(|this| {
-            match rest {
-                Rest::Frames(hop) => this.phase = Phase::Awaiting { hop },
-                Rest::Hop(hop) => this.process(hop, &mut step)?,
-                Rest::Report(end) => this.finish(end, &mut step)?,
-            }
-            this.advance(&mut step)?;
-            Ok(step)
-        });
-        self.pace = pace;
-        step
-    }
-
-    /// Injects the seeds and processes hop 0, and more if frames are there already. Later calls
-    /// do nothing.
-    ///
-    /// # Errors
-    /// When a hop cannot be processed; the participant is lost then.
-    pub fn begin(&mut self) -> Result<Step, ParticipantError<A::Error>> {
-        let mut step = Step::default();
-        if self.phase != Phase::Created {
-            return Ok(step);
-        }
-        let mut arrivals: Vec<Vec<Arrival>> = self.partitions.iter().map(|_| Vec::new()).collect();
-        for seed in &self.start.seeds {
-            if let Place::At { partition, .. } = self.slots.place(seed.slot) {
-                arrivals[partition].push(seed.arrival());
-            }
-        }
-        for (local, seeds) in self.partitions.iter_mut().zip(&arrivals) {
-            local.note_seeds(seeds, &self.start.parameters, &mut self.consumed);
-        }
-        self.guarded(|this| {
-            this.take_in(arrivals);
-            this.process(0, &mut step)?;
-            this.advance(&mut step)?;
-            Ok(step)
-        })
-    }
-
-    /// Takes a frame, in any order, doubled or late, and goes on as far as the frames reach.
-    ///
-    /// # Errors
-    /// [`ParticipantError::BadFrame`] changes nothing; after the others the participant is lost.
-    pub fn on_frame(&mut self, frame: Frame) -> Result<Step, ParticipantError<A::Error>> {
-        self.on_packed_frame(frame.into())
-    }
-
-    /// As [`Self::on_frame`].
-    #[doc(hidden)]
-    pub fn on_packed_frame(
-        &mut self,
-        frame: PackedFrame,
-    ) -> Result<Step, ParticipantError<A::Error>> {
-        let mut step = Step {
-            received: self.judge(&frame)?,
-            ..Step::default()
-        };
-        if step.received != Received::Accepted {
-            if planted!("spread-frame-doubled") {
-                self.double(frame);
-            }
-            return Ok(step);
-        }
-        self.lamport = self.lamport.max(frame.lamport).saturating_add(1);
-        self.inbox
-            .entry(frame.hop)
-            .or_default()
-            .insert(frame.source, frame);
-        self.guarded(|this| {
-            this.advance(&mut step)?;
-            Ok(step)
-        })
-    }
-
-    /// What must never happen, and only a planted bug does.
-    fn double(&mut self, frame: PackedFrame) {
-        let frames = self.inbox.get_mut(&frame.hop);
-        if let Some(held) = frames.and_then(|frames| frames.get_mut(&frame.source)) {
-            for (into, from) in held.sections.iter_mut().zip(frame.sections) {
-                from.arrivals.iter().for_each(|it| into.arrivals.push(&it));
-            }
-        }
-    }
-
-    /// Takes a word of the coordinator, in any order, doubled or late. After an exclusion the rest
-    /// goes on without the excluded: what was not consumed of them is dropped, and every hop is
-    /// processed, because not all may know what the excluded sent last.
-    ///
-    /// # Errors
-    /// When a hop cannot be processed; the participant is lost then.
-    pub fn on_control(&mut self, control: &Control) -> Result<Step, ParticipantError<A::Error>> {
-        let mut step = Step::default();
-        if (control.query, control.attempt) != (self.start.query, self.start.attempt) {
-            step.received = Received::Foreign;
-            return Ok(step);
-        }
-        if !self.controls.insert(control.number) {
-            step.received = Received::Repeated;
-            return Ok(step);
-        }
-        if control.is_over {
-            self.phase = Phase::Failed;
-            self.inbox.clear();
-            return Ok(step);
-        }
-        self.excluded.extend(&control.excluded);
-        for frames in self.inbox.values_mut() {
-            frames.retain(|node, _| !self.excluded.contains(node));
-        }
-        if self.phase == Phase::Done {
-            self.emit_nothing_more(&mut step);
-            return Ok(step);
-        }
-        self.guarded(|this| {
-            this.advance(&mut step)?;
-            Ok(step)
-        })
-    }
-
-    /// After an exclusion those that go on need frames of all hops, even if there is nothing in them.
-    fn emit_nothing_more(&mut self, step: &mut Step) {
-        for hop in self.emitted_hop + 1..=self.start.parameters.hops {
-            self.emit(hop, (self.empty_sections(), 0), step);
-        }
-        self.inbox.clear();
-    }
-
-    /// Whether it has reported or is lost: frames do not move it any more. Until its coordinator
-    /// says that the query is over it may have to answer an exclusion.
+    /// Whether it has made its last report.
     #[must_use]
-    pub fn is_over(&self) -> bool {
-        matches!(self.phase, Phase::Done | Phase::Failed)
+    pub fn is_done(&self) -> bool {
+        self.phase == Phase::Done
     }
 
-    /// Whether nothing can be wanted of it any more: it is lost, or its coordinator said so.
+    fn is_in_rounds(&self) -> bool {
+        self.frontier_limit.is_some()
+    }
+
+    /// The partitions that the caller has to [open](Self::open) before the next step, with their places: all of this
+    /// node at first, and in rounds those that activation has just reached.
     #[must_use]
-    pub fn is_forgotten(&self) -> bool {
-        self.phase == Phase::Failed
-    }
-
-    fn guarded<T>(
-        &mut self,
-        work: impl FnOnce(&mut Self) -> Result<T, ParticipantError<A::Error>>,
-    ) -> Result<T, ParticipantError<A::Error>> {
-        let result = work(self);
-        if result.is_err() {
-            self.phase = Phase::Failed;
-            self.inbox.clear();
-        }
-        result
-    }
-
-    fn judge(&self, frame: &PackedFrame) -> Result<Received, ParticipantError<A::Error>> {
-        if (frame.query, frame.attempt) != (self.start.query, self.start.attempt) {
-            return Ok(Received::Foreign);
-        }
-        let bad = |reason| ParticipantError::BadFrame {
-            source_node: frame.source,
-            reason,
+    pub fn lacking(&self) -> BTreeMap<usize, PartitionId> {
+        let is_own = |place: &usize| self.plan.node_at(*place) == Some(self.node);
+        let frames = self.inbox.values().flatten();
+        let mut places = match self.is_in_rounds() {
+            true => Vec::from_iter(frames.flat_map(|(_, it)| &it.sections).map(|it| it.to)),
+            false => Vec::from_iter((0..self.plan.partitions.len()).filter(is_own)),
         };
-        let awaited = match self.phase {
-            Phase::Created => 1,
-            Phase::Awaiting { hop } | Phase::Held(Rest::Frames(hop)) => hop,
-            Phase::Held(Rest::Hop(hop)) => hop + 1,
-            Phase::Held(Rest::Report(_)) | Phase::Done | Phase::Failed => {
-                return Ok(Received::Repeated);
+        places.retain(|place| !self.locals.is_open(*place));
+        let with_id = |place: usize| (place, self.plan.partitions[place].partition);
+        places.into_iter().map(with_id).collect()
+    }
+
+    pub fn open(&mut self, place: usize, adjacency: A) {
+        self.locals.open(&self.plan, place, adjacency);
+    }
+
+    /// Takes a frame or an exclusion, in any order, doubled or late. [`Self::advance`] acts on it.
+    ///
+    /// # Errors
+    /// Why the message does not fit; it has changed nothing.
+    pub fn receive(&mut self, message: Message) -> Result<(), &'static str> {
+        if (message.query, message.attempt) != (self.plan.query, self.plan.attempt) {
+            return Err("it is of another attempt");
+        }
+        match message.content {
+            Content::Frame(frame) => self.on_frame(message.source, *frame),
+            Content::Excluded(nodes) => {
+                self.exclude(&nodes);
+                Ok(())
             }
-        };
-        if frame.source == self.node() {
-            return Err(bad("its source is the receiver"));
+            _ => Err("it is not for a participant"),
         }
-        if frame.hop < awaited || self.excluded.contains(&frame.source) {
-            return Ok(Received::Repeated);
+    }
+
+    fn on_frame(&mut self, source: NodeId, frame: Frame) -> Result<(), &'static str> {
+        let is_over = matches!(self.phase, Phase::Reporting(_) | Phase::Done);
+        let is_excluded = self.has_exclusions && !self.peers.contains(&source);
+        if is_over || is_excluded || frame.hop < self.awaited {
+            return Ok(());
+        }
+        self.check(source, &frame)?;
+        if self.seen.insert((source, frame.sequence)) || planted!("spread-frame-doubled") {
+            self.file(source, frame);
+        }
+        Ok(())
+    }
+
+    fn check(&self, source: NodeId, frame: &Frame) -> Result<(), &'static str> {
+        let (plan, is_direct) = (&self.plan, !self.is_in_rounds());
+        if !self.peers.contains(&source) || is_direct && source == self.node {
+            return Err("its source is not a peer");
         }
         // One that has ended says so for all hops that are left, when some were excluded.
-        let is_ahead = frame.hop > awaited + 1 && (frame.emitted > 0 || frame.arrivals() > 0);
-        if frame.hop > self.start.parameters.hops || is_ahead {
-            return Err(bad("its hop number is too far ahead"));
+        let is_ahead = frame.hop > self.awaited + 1 && (frame.emitted > 0 || frame.amounts() > 0);
+        if frame.hop > plan.parameters.hops || is_direct && is_ahead {
+            return Err("its hop number is too far ahead");
         }
-        if self
-            .inbox
-            .get(&frame.hop)
-            .is_some_and(|frames| frames.contains_key(&frame.source))
-        {
-            return Ok(Received::Repeated);
+        let is_of_source = |place| plan.node_at(place) == Some(source);
+        if !frame.annex.senders().all(is_of_source) {
+            return Err("it names a partition of another node");
         }
-        self.check_sections(frame).map_err(bad)?;
-        Ok(Received::Accepted)
-    }
-
-    /// Exactly one section for each pair of a partition there and one here, in the plan's order.
-    fn check_sections(&self, frame: &PackedFrame) -> Result<(), &'static str> {
-        let mut participants = self.start.participants.iter();
-        let source = participants
-            .find(|participant| participant.node == frame.source)
-            .ok_or("its source is not a participant")?;
-        let pairs = source.partitions.iter().flat_map(|from| {
-            self.partitions
-                .iter()
-                .map(move |to| (from.partition, to.partition))
-        });
-        if !pairs.eq(frame
-            .sections
-            .iter()
-            .map(|section| (section.from, section.to)))
-        {
-            return Err("its partition pairs do not match the plan");
-        }
-        let explain = self.start.parameters.explain;
-        let mut arrivals = frame.sections.iter().map(|section| &section.arrivals);
-        if !arrivals.all(|it| it.explained == if explain { it.len } else { 0 }) {
-            return Err("its predecessors do not match the query");
-        }
-        frame.annex.check(source, &self.partitions)
-    }
-
-    fn node(&self) -> NodeId {
-        self.start.participants[self.me].node
-    }
-
-    /// Processes every hop whose frames are all there.
-    fn advance(&mut self, step: &mut Step) -> Result<(), ParticipantError<A::Error>> {
-        while let Phase::Awaiting { hop } = self.phase {
-            let had = self.inbox.get(&hop).map_or(0, BTreeMap::len);
-            if had + self.excluded.len() < self.start.participants.len() {
-                return Ok(());
+        for section in &frame.sections {
+            let fits_source = !is_direct || section.from.is_some_and(is_of_source);
+            if !fits_source || plan.node_at(section.to) != Some(self.node) {
+                return Err("it names a partition of another node");
             }
-            if self.pace == Pace::Quick && self.arrivals(hop) > QUICK_MAX {
-                self.phase = Phase::Held(Rest::Frames(hop));
-                return Ok(());
-            }
-            let frames = self.inbox.remove(&hop).unwrap_or_default();
-            let sum = |part: fn(&PackedFrame) -> u64| {
-                frames.values().map(part).fold(0, u64::saturating_add)
+            let fits_hop = match plan.is_async() {
+                true => (1..=plan.parameters.hops).contains(&section.hop),
+                false => section.hop == frame.hop,
             };
-            if self.excluded.is_empty() {
+            if !fits_hop {
+                return Err("a section is of another hop");
+            }
+            let (named, has_paths) = (&section.named, plan.parameters.explain && section.hop > 0);
+            if named.explained != if has_paths { named.len } else { 0 } {
+                return Err("its predecessors do not match the query");
+            }
+            if let Some((numbering, numbered)) = section.numbered.as_deref()
+                && !(self.locals.arrays(section.to))
+                    .is_some_and(|it| it.numbering == *numbering && numbered.last < it.vertices())
+            {
+                return Err("its vertex numbers are of other arrays");
+            }
+        }
+        Ok(())
+    }
+
+    fn file(&mut self, source: NodeId, frame: Frame) {
+        if !self.plan.is_async() {
+            return (self.inbox.entry(frame.hop).or_default()).push((source, frame));
+        }
+        for section in frame.sections {
+            let frames = self.inbox.entry(section.hop).or_default();
+            frames.push((source, Frame::of(vec![section])));
+        }
+    }
+
+    /// The rest goes on without these nodes: what was not consumed of them is dropped, and every hop is
+    /// processed, because not all may know what the excluded sent last.
+    fn exclude(&mut self, nodes: &BTreeSet<NodeId>) {
+        self.has_exclusions = true;
+        self.peers.retain(|node| !nodes.contains(node));
+        for frames in self.inbox.values_mut() {
+            frames.retain(|(source, _)| !nodes.contains(source));
+        }
+    }
+
+    /// Goes on as far as the frames reach and the pace allows. The crew works on large hops.
+    ///
+    /// # Errors
+    /// When a hop cannot be processed.
+    pub fn advance(&mut self, pace: Pace, crew: &dyn Crew) -> Result<Step, SpreadError<A::Error>> {
+        let mut step = Step::default();
+        while !step.is_held {
+            match self.phase {
+                Phase::Awaiting => match self.due_hop() {
+                    Some(hop) => self.take_in(hop, pace, &mut step),
+                    None => break,
+                },
+                Phase::Processing(hop) => self.process(hop, (pace, crew), &mut step)?,
+                Phase::Reporting(end) => self.report(end, pace, &mut step)?,
+                Phase::Done => {
+                    self.emit_nothing_more(&mut step);
+                    break;
+                }
+            }
+        }
+        Ok(step)
+    }
+
+    fn due_hop(&self) -> Option<u32> {
+        let (hop, frames) = self.inbox.first_key_value()?;
+        (self.plan.is_async() || *hop == 0 || frames.len() >= self.peers.len()).then_some(*hop)
+    }
+
+    /// Gives each partition what arrived for it in a hop, unless the frames say that the spread has ended.
+    fn take_in(&mut self, hop: u32, pace: Pace, step: &mut Step) {
+        let frames = self.inbox.get(&hop).map_or(&[][..], Vec::as_slice);
+        let sum = |part: fn(&Frame) -> u64| {
+            let parts = frames.iter().map(|(_, frame)| part(frame));
+            parts.fold(0, u64::saturating_add)
+        };
+        // A pass is never interrupted: the kernel holds the arrivals of one hop, and no earlier hop may come between.
+        if pace == Pace::Quick && (self.plan.is_async() || sum(Frame::amounts) > QUICK_MAX) {
+            step.is_held = true;
+            return;
+        }
+        if let Some(before) = hop.checked_sub(1).filter(|_| !self.plan.is_async()) {
+            if !self.has_exclusions {
                 step.hops.push(HopStats {
-                    hop: hop - 1,
+                    hop: before,
                     active: sum(|frame| frame.stats.active),
                     edges_followed: sum(|frame| frame.stats.edges_followed),
                 });
             }
-            if self.excluded.is_empty() && sum(|frame| frame.emitted) == 0 {
-                self.finish(ReportEnd::Complete, step)?;
-            } else if (self.start.parameters).is_exhausted(sum(|frame| frame.activated)) {
-                self.finish(ReportEnd::TooManyActivated { hop: hop - 1 }, step)?;
-            } else {
-                self.consume(frames);
-                self.process(hop, step)?;
+            let emitted = sum(|frame| frame.emitted).max(u64::from(self.has_exclusions));
+            let activated = sum(|frame| frame.activated);
+            if let Some(end) = self.plan.parameters.end_after(before, emitted, activated) {
+                self.phase = Phase::Reporting(end);
+                return;
             }
         }
-        Ok(())
-    }
-
-    fn arrivals(&self, hop: u32) -> u64 {
-        let frames = self.inbox.get(&hop).into_iter().flat_map(BTreeMap::values);
-        frames.map(PackedFrame::arrivals).sum()
-    }
-
-    /// Gives each of this node's partitions what arrived for it.
-    fn consume(&mut self, frames: BTreeMap<NodeId, PackedFrame>) {
-        for frame in frames.into_values() {
-            let remaining = self.start.parameters.hops - frame.hop;
-            frame.book(&mut self.consumed, remaining);
-            if let Some(annexes) = &mut self.annexes
-                && let Some(node) =
-                    (self.start.participants.iter()).position(|it| it.node == frame.source)
-            {
-                annexes.receive(node, &frame.annex, &self.partitions);
+        for (source, frame) in self.inbox.remove(&hop).unwrap_or_default() {
+            if let Some(annexes) = &mut self.annexes {
+                annexes.receive(source, &frame.annex, &self.locals);
             }
-            for arrivals in &frame.annex.arrivals {
-                let mut locals = self.partitions.iter_mut();
-                if let Some(local) = locals.find(|it| it.partition == arrivals.to) {
-                    local.bench.take_numbered(&arrivals.content.1);
+            for section in &frame.sections {
+                self.locals.take(section);
+                if !self.is_in_rounds() {
+                    book(&mut self.consumed, cell(&self.plan, section), section.sum());
                 }
             }
-            for (index, section) in frame.sections.into_iter().enumerate() {
-                // Sections of a frame go through this node's partitions again and again.
-                let place = index % self.partitions.len();
-                self.partitions[place].bench.take(section.arrivals.iter());
-            }
         }
+        if !self.plan.is_async() && hop < self.plan.parameters.hops {
+            self.awaited = hop + 1;
+        }
+        self.phase = Phase::Processing(hop);
     }
 
-    fn take_in(&mut self, arrivals: Vec<Vec<Arrival>>) {
-        for (local, arrivals) in self.partitions.iter_mut().zip(arrivals) {
-            local.bench.take(arrivals);
-        }
+    /// Whether a hop takes no more than a moment.
+    fn is_quick(&self, hop: u32) -> bool {
+        let ahead = self.locals.ahead(&self.plan.parameters, hop, QUICK_MAX);
+        let asks = || hop == 0 && self.annexes.is_some() && has_questions(&self.locals);
+        ahead.sum::<Option<u64>>().is_some_and(|it| it <= QUICK_MAX) && !asks()
     }
 
     /// One hop at all partitions of this node; then frames for the next one, or the end.
-    fn process(&mut self, hop: u32, step: &mut Step) -> Result<(), ParticipantError<A::Error>> {
-        let asks = || hop == 0 && self.annexes.is_some() && has_questions(&self.partitions);
-        if self.pace == Pace::Quick
-            && (!is_quick(&self.partitions, &self.start.parameters, hop) || asks())
-        {
-            self.phase = Phase::Held(Rest::Hop(hop));
+    fn process(
+        &mut self,
+        hop: u32,
+        (pace, crew): (Pace, &dyn Crew),
+        step: &mut Step,
+    ) -> Result<(), SpreadError<A::Error>> {
+        let (plan, limit) = (&self.plan, self.frontier_limit);
+        if limit.is_some_and(|it| it.foresees_too_many(&self.locals, &plan.parameters, hop)) {
+            self.phase = Phase::Done;
+            return Ok(());
+        }
+        if pace == Pace::Quick && !self.is_quick(hop) {
+            step.is_held = true;
             return Ok(());
         }
         if let (0, Some(annexes)) = (hop, &mut self.annexes) {
-            annexes.begin(&self.partitions, &self.start.participants);
+            annexes.begin(&self.locals, plan);
         }
-        let (mut sections, mut emitted) = (self.empty_sections(), 0);
-        let (parameters, participants) = (&self.start.parameters, &self.start.participants);
-        let remaining = parameters.hops.saturating_sub(hop + 1);
-        for (index, local) in self.partitions.iter_mut().enumerate() {
-            let mut sorter = Sorter {
-                from: (index, local.partition),
-                remaining,
-                participants,
-                slots: &self.slots,
-                sections: &mut sections,
-                annexes: self.annexes.as_mut(),
-                sent: &mut self.sent,
-                is_large: false,
-            };
-            let outlet = (&*self.crew as &dyn Crew, &mut sorter);
-            let (stats, sent) = (local.bench).process(&local.adjacency, parameters, hop, outlet)?;
-            if let Some(projected) = local.bench.projected() {
-                sorter.count_named(projected);
-            }
-            add_hops(&mut self.hops, &[stats]);
-            book_remaining(&mut self.rounding, remaining, u128::from(sent.rounding));
-            emitted += sent.outgoing as u64 + sent.kept;
+        let (sent, sections) = (self.locals).process(plan, hop, self.annexes.as_ref(), crew)?;
+        if limit.is_some_and(|it| it.is_exceeded(&self.locals, &plan.parameters, &sent)) {
+            self.phase = Phase::Done;
+            return Ok(());
         }
-        self.activated = self.partitions.iter().map(|it| it.bench.activated()).sum();
-        if hop == parameters.hops {
-            return self.finish(ReportEnd::Complete, step);
-        }
-        self.phase = Phase::Awaiting { hop: hop + 1 };
-        self.emit(hop + 1, (sections, emitted), step);
+        add_hops(&mut self.hops, &[sent.stats]);
+        let remaining = plan.parameters.hops.saturating_sub(hop + 1);
+        book_remaining(&mut self.pruned, remaining, u128::from(sent.pruned));
+        sections.into_iter().for_each(|it| self.post(it));
+        self.phase = if self.plan.is_async() {
+            self.continue_pass(hop, sent.kept, step)
+        } else if hop == self.plan.parameters.hops {
+            Phase::Reporting(ReportEnd::Complete)
+        } else {
+            self.emit(sent.stats, sent.outgoing + sent.kept, step);
+            Phase::Awaiting
+        };
         Ok(())
     }
 
-    /// One frame per participant; the own one goes straight into the inbox.
-    fn emit(&mut self, hop: u32, (sections, emitted): (Sections, u64), step: &mut Step) {
-        let stats = self.hops.last().copied().unwrap_or_default();
-        self.lamport = self.lamport.saturating_add(1);
-        self.emitted_hop = hop;
-        let remaining = self.start.parameters.hops - hop;
-        for (place, sections) in sections.into_iter().enumerate() {
-            let node = self.start.participants[place].node;
+    /// Books a section, and keeps it for the next frame to its node.
+    fn post(&mut self, section: Section) {
+        let receiver = match self.is_in_rounds() {
+            true => Some(self.plan.coordinator),
+            false => {
+                book(&mut self.sent, cell(&self.plan, &section), section.sum());
+                self.plan.node_at(section.to)
+            }
+        };
+        if let Some(node) = receiver.filter(|node| self.peers.contains(node)) {
+            self.outbox.entry(node).or_default().push(section);
+        }
+    }
+
+    /// What follows a hop in `async` mode. What it has left on this node goes on in the same pass.
+    fn continue_pass(&mut self, hop: u32, kept: u64, step: &mut Step) -> Phase {
+        if self.plan.parameters.is_exhausted(self.locals.activated()) {
+            return Phase::Reporting(ReportEnd::TooManyActivated { hop: 0 });
+        }
+        let own = self.outbox.remove(&self.node).unwrap_or_default();
+        if kept > 0 || !own.is_empty() {
+            let frames = self.inbox.entry(hop + 1).or_default();
+            frames.push((self.node, Frame::of(own)));
+        }
+        if !self.inbox.is_empty() {
+            return Phase::Awaiting;
+        }
+        self.emit(HopStats::default(), 0, step);
+        Phase::Reporting(ReportEnd::Complete)
+    }
+
+    /// Makes the frames of the awaited hop, one for each peer.
+    fn emit(&mut self, stats: HopStats, emitted: u64, step: &mut Step) {
+        self.sequence += 1;
+        let activated = self.locals.activated();
+        for &node in &self.peers {
+            let sections = self.outbox.remove(&node).unwrap_or_default();
+            if self.plan.is_async() && sections.is_empty() {
+                continue;
+            }
             let annexes = self.annexes.as_mut();
-            let annex = annexes.map_or_else(Annex::default, |it| it.take(place));
-            let frame = PackedFrame {
-                query: self.start.query,
-                attempt: self.start.attempt,
-                source: self.node(),
-                hop,
-                lamport: self.lamport,
-                sequence: self.sequence + 1,
-                credit: 0,
-                activated: self.activated,
+            let frame = Frame {
+                hop: self.awaited,
+                sequence: self.sequence,
+                activated,
                 emitted,
                 stats,
                 sections,
-                annex,
+                annex: annexes.map_or_else(Annex::default, |it| it.take(node)),
             };
-            frame.book(&mut self.sent, remaining);
-            if self.excluded.contains(&node) {
-                continue;
-            }
-            self.sequence += 1;
-            if node == self.node() {
-                self.inbox.entry(hop).or_default().insert(node, frame);
-            } else if let Some(outbox) = &mut self.outbox {
-                outbox.push((node, frame));
+            if node == self.node && !self.is_in_rounds() {
+                self.inbox.entry(frame.hop).or_default().push((node, frame));
             } else {
-                step.frames.push((node, frame.into()));
+                let content = Content::Frame(Box::new(frame));
+                (step.messages).push((node, self.plan.message(self.node, content)));
             }
         }
     }
 
-    fn empty_sections(&self) -> Sections {
-        let to_node = |node: &ParticipantPlan| {
-            let pairs = self.partitions.iter().flat_map(|from| {
-                node.partitions.iter().map(|to| PackedSection {
-                    from: from.partition,
-                    to: to.partition,
-                    arrivals: Arrivals::default(),
-                })
-            });
-            pairs.collect()
-        };
-        self.start.participants.iter().map(to_node).collect()
-    }
-
-    fn finish(
-        &mut self,
-        end: ReportEnd,
-        step: &mut Step,
-    ) -> Result<(), ParticipantError<A::Error>> {
-        let who = (self.start.query, self.start.attempt, self.node());
-        let report = report(&mut self.partitions, &self.start.parameters, who, self.pace);
-        let Some(report) = report.map_err(ParticipantError::Adjacency)? else {
-            self.phase = Phase::Held(Rest::Report(end));
-            return Ok(());
-        };
-        self.lamport = self.lamport.saturating_add(1);
-        step.report = Some(Report {
-            lamport: self.lamport,
-            end,
-            hops: std::mem::take(&mut self.hops),
-            sent: std::mem::take(&mut self.sent),
-            consumed: std::mem::take(&mut self.consumed),
-            rounding: std::mem::take(&mut self.rounding),
-            ..report
-        });
-        self.phase = Phase::Done;
-        // The next query can have their memory now, and need not wait for the coordinator's word.
-        for local in &mut self.partitions {
-            local.bench = Workbench::plain();
+    /// After an exclusion those that go on need frames of all hops, even if there is nothing in them.
+    fn emit_nothing_more(&mut self, step: &mut Step) {
+        while self.has_exclusions && self.awaited < self.plan.parameters.hops {
+            self.awaited += 1;
+            self.emit(HopStats::default(), 0, step);
         }
         self.inbox.clear();
-        if !self.excluded.is_empty() {
-            // It may have come between the last frames and this report.
-            self.emit_nothing_more(step);
+    }
+
+    fn report(
+        &mut self,
+        end: ReportEnd,
+        pace: Pace,
+        step: &mut Step,
+    ) -> Result<(), SpreadError<A::Error>> {
+        let report = self.locals.report(&self.plan, pace);
+        let Some(report) = report.map_err(SpreadError::Adjacency)? else {
+            step.is_held = true;
+            return Ok(());
+        };
+        self.sequence += 1;
+        let report = Content::Report(Box::new(Report {
+            sequence: self.sequence,
+            end,
+            hops: self.hops.clone(),
+            sent: self.sent.clone(),
+            consumed: self.consumed.clone(),
+            pruned: self.pruned.clone(),
+            ..report
+        }));
+        let message = self.plan.message(self.node, report);
+        step.messages.push((self.plan.coordinator, message));
+        if self.plan.is_async() && end == ReportEnd::Complete {
+            self.phase = Phase::Awaiting;
+        } else {
+            // The next query can have their memory now, and need not wait for the coordinator's word.
+            (self.phase, self.locals) = (Phase::Done, Locals::new());
         }
         Ok(())
+    }
+}
+
+/// Where the ledger books a section.
+fn cell(plan: &SpreadPlan, section: &Section) -> Cell {
+    let id = |place: usize| plan.partitions[place].partition;
+    Cell {
+        from: section.from.map(id),
+        to: id(section.to),
+        remaining: plan.parameters.hops - section.hop,
     }
 }

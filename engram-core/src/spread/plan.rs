@@ -1,25 +1,80 @@
-//! Who takes part in a spread, and which partition of whom holds a hash slot.
+//! What is decided before the first message of a spread: the query, and which node reads which partition.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::coordinator::SpreadPlan;
-use super::ledger::Ledger;
-use super::parameters::SpreadParametersError;
-use super::push::NotLinear;
-use super::wire::{ParticipantPlan, PartitionPlan, SpreadStart};
+use serde::{Deserialize, Serialize};
+
+use super::packed::{Section, Sections};
+use super::parameters::{SpreadParameters, SpreadParametersError};
+use super::rules::{NotLinear, check_rules};
+use super::wire::{Arrival, QueryId};
 use crate::limits;
 use crate::planted;
-use crate::types::{HashSlot, NodeId, PartitionId};
+use crate::types::{HashSlot, MemoryHash, NodeId, PartitionId, SlotRange};
 
-/// Why a start or a plan makes no sense.
+/// One attempt of one query.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpreadPlan {
+    pub query: QueryId,
+    pub attempt: u32,
+    pub coordinator: NodeId,
+    /// In the order of their slots. Messages name a partition by its *place*, its position here.
+    pub partitions: Vec<PartitionPlan>,
+    pub mode: SpreadMode,
+    pub parameters: SpreadParameters,
+    /// For the adjacency: the filter as the caller wrote it; empty: none.
+    pub filter: String,
+    /// For the adjacency: the time at which decay is read.
+    pub now_millis: u64,
+    /// A participant's copy has only those of its partitions.
+    pub seeds: Vec<Seed>,
+}
+
+/// A partition, with the slots whose memories it holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionPlan {
+    pub partition: PartitionId,
+    pub slots: SlotRange,
+    /// The node that reads it. Without one, what goes to the partition is missing.
+    pub node: Option<NodeId>,
+}
+
+/// Activation injected at hop 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seed {
+    pub memory: MemoryHash,
+    pub slot: HashSlot,
+    pub amount: u64,
+}
+
+impl Seed {
+    pub(super) fn arrival(&self) -> Arrival {
+        Arrival {
+            target: self.memory,
+            amount: self.amount,
+            best: None,
+        }
+    }
+}
+
+/// How a spread runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SpreadMode {
+    /// Hop by hop, the same bits on every layout.
+    #[default]
+    Exact,
+    /// No node waits for another, and the answer bounds what it lacks.
+    Async {
+        /// Amounts below it count and do not travel on.
+        cut_off: u64,
+    },
+}
+
+/// Why a plan makes no sense.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
     #[error(transparent)]
     Parameters(#[from] SpreadParametersError),
-    #[error("node {0} is listed twice in the plan")]
-    NodeTwice(NodeId),
-    #[error("node {0} has no partition in the plan")]
-    NoPartition(NodeId),
     #[error("partition {0} is listed twice in the plan")]
     PartitionTwice(PartitionId),
     #[error("the partitions do not cover every hash slot exactly once, see slot {slot}")]
@@ -30,200 +85,78 @@ pub enum PlanError {
     ForeignSeed,
     #[error("the spread has {actual} seeds; at most {max} are allowed", max = limits::SEEDS_MAX)]
     TooManySeeds { actual: usize },
-    #[error("the caller's partitions do not match the plan")]
-    WrongPartitions,
     #[error(transparent)]
     NotLinear(#[from] NotLinear),
-    #[error("the start message is for a different spread mode")]
-    WrongMode,
-}
-
-/// Every slot in exactly one partition, nodes and partitions named once.
-fn check_participants(
-    participants: &[ParticipantPlan],
-    unreachable: &[PartitionPlan],
-) -> Result<SlotTable, PlanError> {
-    let mut nodes = BTreeSet::new();
-    let mut partitions = BTreeSet::new();
-    for participant in participants {
-        if !nodes.insert(participant.node) {
-            return Err(PlanError::NodeTwice(participant.node));
-        }
-        if participant.partitions.is_empty() {
-            return Err(PlanError::NoPartition(participant.node));
-        }
-    }
-    let served = participants
-        .iter()
-        .flat_map(|participant| &participant.partitions);
-    for plan in served.chain(unreachable) {
-        if !partitions.insert(plan.partition) {
-            return Err(PlanError::PartitionTwice(plan.partition));
-        }
-    }
-    SlotTable::new(participants, unreachable)
-}
-
-/// What a coordinator checks before it starts anything.
-pub(super) fn check_plan(plan: &SpreadPlan) -> Result<SlotTable, PlanError> {
-    plan.parameters.check()?;
-    if plan.seeds.len() > limits::SEEDS_MAX {
-        return Err(PlanError::TooManySeeds {
-            actual: plan.seeds.len(),
-        });
-    }
-    check_participants(&plan.participants, &plan.unreachable)
 }
 
 impl SpreadPlan {
-    /// Books the seeds.
-    pub(super) fn inject_into(&self, ledger: &mut Ledger, slots: &SlotTable) {
-        for seed in &self.seeds {
-            let to = self.partition(slots.place(seed.slot));
-            ledger.inject(to, self.parameters.hops, seed.amount);
-        }
-    }
-
-    pub(super) fn partition(&self, place: Place) -> PartitionId {
-        match place {
-            Place::At { node, partition } => {
-                self.participants[node].partitions[partition].partition
-            }
-            Place::Unreachable(partition) => partition,
-        }
-    }
-
-    /// Partitions that are in no answer: those that nobody serves, and those of these nodes.
-    pub(super) fn partitions_without(&self, nodes: &BTreeSet<NodeId>) -> Vec<PartitionId> {
-        let lost = self.participants.iter();
-        let lost = lost
-            .filter(|participant| nodes.contains(&participant.node))
-            .flat_map(|participant| &participant.partitions);
-        let mut without: Vec<PartitionId> = lost
-            .chain(&self.unreachable)
-            .map(|plan| plan.partition)
-            .collect();
-        without.sort_unstable();
-        without
-    }
-}
-
-/// A participant's seat: its index in the plan, the slots of all, its partitions in the plan's order.
-pub(super) type Seat<A> = (usize, SlotTable, Vec<(PartitionId, A)>);
-
-impl SpreadStart {
-    /// # Errors
-    /// What makes no sense in it: partitions or nodes named twice, slots not covered once, too
-    /// many seeds, parameters out of range.
-    pub fn check(&self) -> Result<(), PlanError> {
-        self.slots().map(|_| ())
-    }
-
-    fn slots(&self) -> Result<SlotTable, PlanError> {
+    /// What a participant checks before it relies on the plan.
+    pub(super) fn check(&self) -> Result<(), PlanError> {
         self.parameters.check()?;
-        let slots = check_participants(&self.participants, &self.unreachable)?;
+        if self.is_async() {
+            check_rules(&self.parameters)?;
+        }
         if self.seeds.len() > limits::SEEDS_MAX {
-            return Err(PlanError::TooManySeeds {
-                actual: self.seeds.len(),
-            });
+            let actual = self.seeds.len();
+            return Err(PlanError::TooManySeeds { actual });
         }
-        Ok(slots)
-    }
-
-    /// Where `node` sits. `partitions` are those that the plan gives to it, in any order.
-    pub(super) fn seat<A>(
-        &self,
-        node: NodeId,
-        partitions: Vec<(PartitionId, A)>,
-    ) -> Result<Seat<A>, PlanError> {
-        let slots = self.slots()?;
-        let me = self
-            .participants
-            .iter()
-            .position(|participant| participant.node == node)
-            .ok_or(PlanError::NotAParticipant(node))?;
-        let is_mine = |place| matches!(place, Place::At { node, .. } if node == me);
-        if !self
-            .seeds
-            .iter()
-            .all(|seed| is_mine(slots.place(seed.slot)))
-        {
-            return Err(PlanError::ForeignSeed);
-        }
-        let mut given: BTreeMap<PartitionId, A> = BTreeMap::new();
-        for (partition, adjacency) in partitions {
-            if given.insert(partition, adjacency).is_some() {
-                return Err(PlanError::PartitionTwice(partition));
-            }
-        }
-        let mut ordered = Vec::new();
-        for plan in &self.participants[me].partitions {
-            let partition = plan.partition;
-            let adjacency = given.remove(&partition).ok_or(PlanError::WrongPartitions)?;
-            ordered.push((partition, adjacency));
-        }
-        if !given.is_empty() {
-            return Err(PlanError::WrongPartitions);
-        }
-        Ok((me, slots, ordered))
-    }
-}
-
-/// Who holds a slot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
-    At {
-        /// Index of the participant.
-        node: usize,
-        /// Index of its partition.
-        partition: usize,
-    },
-    /// A partition that nobody serves in this attempt.
-    Unreachable(PartitionId),
-}
-
-/// Which partition of which participant holds a slot.
-#[derive(Clone, Debug)]
-pub(super) struct SlotTable {
-    /// First slot and who holds it, ascending.
-    starts: Vec<(u16, Place)>,
-}
-
-impl SlotTable {
-    fn new(
-        participants: &[ParticipantPlan],
-        unreachable: &[PartitionPlan],
-    ) -> Result<Self, PlanError> {
-        let mut ranges = Vec::new();
-        for (node, participant) in participants.iter().enumerate() {
-            for (partition, plan) in participant.partitions.iter().enumerate() {
-                ranges.push((plan.slots, Place::At { node, partition }));
-            }
-        }
-        let lost = unreachable.iter();
-        ranges.extend(lost.map(|plan| (plan.slots, Place::Unreachable(plan.partition))));
-        ranges.sort_unstable_by_key(|(slots, _)| (slots.start, slots.end));
         let mut covered = 0;
-        for (slots, _) in &ranges {
+        for PartitionPlan { slots, .. } in &self.partitions {
             if slots.start != covered || slots.end <= slots.start {
                 return Err(PlanError::Slots { slot: covered });
             }
             covered = slots.end;
         }
-        if covered != limits::HASH_SLOTS {
-            return Err(PlanError::Slots { slot: covered });
+        match covered == limits::HASH_SLOTS {
+            true => Ok(()),
+            false => Err(PlanError::Slots { slot: covered }),
         }
-        let starts = ranges.into_iter();
-        Ok(Self {
-            starts: starts.map(|(slots, place)| (slots.start, place)).collect(),
-        })
     }
 
+    /// Puts the partitions in order, and checks all that a coordinator relies on.
+    pub(super) fn checked(mut self) -> Result<Self, PlanError> {
+        self.partitions.sort_unstable_by_key(|it| it.slots.start);
+        let mut ids = BTreeSet::new();
+        if let Some(twice) = self.partitions.iter().find(|it| !ids.insert(it.partition)) {
+            return Err(PlanError::PartitionTwice(twice.partition));
+        }
+        self.check().map(|()| self)
+    }
+
+    pub(super) fn is_async(&self) -> bool {
+        self.mode != SpreadMode::Exact
+    }
+
+    /// The participants.
+    pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
+        // Collecting would first sort the nodes of all partitions.
+        let mut nodes = BTreeSet::new();
+        nodes.extend(self.partitions.iter().filter_map(|it| it.node));
+        nodes
+    }
+
+    /// The node that reads the partition at a place, if there is such a place.
+    pub(super) fn node_at(&self, place: usize) -> Option<NodeId> {
+        self.partitions.get(place)?.node
+    }
+
+    /// The place of the partition that holds a slot.
     #[inline]
-    pub(super) fn place(&self, slot: HashSlot) -> Place {
-        let after = self.starts.partition_point(|(start, _)| {
-            *start < slot.0 || *start == slot.0 && !planted!("border-slot-misplaced")
+    pub(super) fn place(&self, slot: HashSlot) -> usize {
+        let after = self.partitions.partition_point(|it| {
+            let start = it.slots.start;
+            start < slot.0 || start == slot.0 && !planted!("border-slot-misplaced")
         });
-        self.starts[after.saturating_sub(1)].1
+        after.saturating_sub(1)
+    }
+
+    /// The seeds, as the arrivals of hop 0.
+    pub(super) fn seed_sections(&self) -> Vec<Section> {
+        let mut sections = Sections::new(self.partitions.len(), 0);
+        for seed in &self.seeds {
+            let section = sections.to(self.place(seed.slot));
+            section.named.push(&seed.arrival());
+        }
+        sections.finish()
     }
 }

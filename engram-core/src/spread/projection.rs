@@ -35,7 +35,7 @@ use super::scratch::Scratch;
 use super::split::Reciprocal;
 use crate::by_hash::{fetch_buckets, find_in_buckets};
 use crate::checkpoint::Array;
-use crate::types::{Decay, HashSlot, MemoryHash, Relation, SlotRange, Unit};
+use crate::types::{Decay, HashSlot, MemoryHash, Relation, Unit};
 
 /// Vertices, and edges, that one projection can number.
 pub const PROJECTION_MAX: usize = u32::MAX as usize - 1;
@@ -188,13 +188,13 @@ impl Projection {
     }
 
     #[must_use]
-    pub fn relation_names(&self) -> &[Relation] {
+    pub(crate) fn relation_names(&self) -> &[Relation] {
         &self.relation_names
     }
 
     /// Whether weights have an age.
     #[must_use]
-    pub fn has_stamps(&self) -> bool {
+    pub(crate) fn has_stamps(&self) -> bool {
         !self.stamps.is_empty()
     }
 
@@ -252,7 +252,7 @@ impl Projection {
 
     /// Vertices of this partition with an edge to this one, once per edge, ascending.
     #[must_use]
-    pub fn in_sources(&self, vertex: u32) -> &[u32] {
+    pub(crate) fn in_sources(&self, vertex: u32) -> &[u32] {
         let start = self.reverse_starts[vertex as usize] as usize;
         let end = self.reverse_starts[vertex as usize + 1] as usize;
         &self.reverse[start..end]
@@ -326,8 +326,6 @@ pub struct Projected {
     pub graph: Arc<Projection>,
     /// What has to be read through the adjacency instead.
     pub changed: ChangedVertices,
-    /// Slots of the partition: what lies outside is sent on.
-    pub slots: SlotRange,
     pub decay: Decay,
     /// The time at which decay is read.
     pub now_millis: u64,

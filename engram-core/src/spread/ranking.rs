@@ -2,9 +2,8 @@
 
 use super::ledger::Accounting;
 use super::outcome::Activated;
-use super::plan::{Place, SlotTable};
+use super::plan::SpreadPlan;
 use crate::planted;
-use crate::types::PartitionId;
 
 /// A place in the answer's order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,13 +15,12 @@ pub struct Rank {
     pub is_before_next: bool,
 }
 
-/// `partition` tells where a place is; `unseen`: memories outside `activated` may count too.
+/// `next_total` is the greatest total outside `activated`.
 pub(super) fn ranking(
     activated: &[Activated],
     next_total: u64,
     accounting: &Accounting,
-    slots: &SlotTable,
-    partition: impl Fn(Place) -> PartitionId,
+    plan: &SpreadPlan,
 ) -> Vec<Rank> {
     let complete = accounting
         .bound
@@ -35,7 +33,7 @@ pub(super) fn ranking(
         let bound = accounting.bound.as_ref()?;
         let lacks = match planted!("rank-without-its-partition") {
             true => bound.elsewhere,
-            false => bound.of(partition(slots.place(one.id.hash_slot()))),
+            false => bound.of(plan.partitions[plan.place(one.id.hash_slot())].partition),
         };
         Some(u64::try_from(u128::from(one.total).saturating_add(lacks)).unwrap_or(u64::MAX))
     };

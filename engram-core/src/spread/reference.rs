@@ -1,14 +1,13 @@
 //! A spread on one partition, without messages: the oracle, and the same on arrays.
 
-use super::Adjacency;
-use super::board::{BoardError, Outgoing};
 use super::crew::{Alone, Crew};
+use super::engine::{Engine, Outgoing};
 use super::outcome::{Activated, HopStats, SpreadOutcome, Trace, edges_followed};
 use super::parameters::{SpreadParameters, SpreadParametersError};
-use super::wire::Arrival;
-use super::workbench::Workbench;
+use super::wire::{Arrival, ReportEnd};
+use super::{Adjacency, OutEdge};
 use crate::limits;
-use crate::types::MemoryHash;
+use crate::types::{EdgeContext, MemoryHash, MemoryId, SlotRange};
 
 /// Why a spread failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,12 +28,26 @@ pub enum SpreadError<E> {
     Adjacency(E),
 }
 
-impl<E> From<BoardError<E>> for SpreadError<E> {
-    fn from(error: BoardError<E>) -> Self {
-        match error {
-            BoardError::Adjacency(error) => Self::Adjacency(error),
-            BoardError::TooManyTargets => Self::TooManyTargets,
-        }
+/// An adjacency without its arrays and its other quick ways.
+struct OneByOne<'a, A>(&'a A);
+
+impl<A: Adjacency> Adjacency for OneByOne<'_, A> {
+    type Error = A::Error;
+
+    fn resolve(&self, memory: MemoryHash) -> Result<bool, A::Error> {
+        self.0.resolve(memory)
+    }
+
+    fn out_edges(&self, memory: MemoryHash, sink: &mut Vec<OutEdge>) -> Result<(), A::Error> {
+        self.0.out_edges(memory, sink)
+    }
+
+    fn id(&self, memory: MemoryHash) -> Result<MemoryId, A::Error> {
+        self.0.id(memory)
+    }
+
+    fn pinned(&self) -> EdgeContext {
+        self.0.pinned()
     }
 }
 
@@ -48,8 +61,7 @@ pub fn spread<A: Adjacency>(
     parameters: &SpreadParameters,
     seeds: &[(MemoryHash, u64)],
 ) -> Result<SpreadOutcome, SpreadError<A::Error>> {
-    let bench = Workbench::plain();
-    drive(adjacency, parameters, seeds, bench, &Alone)
+    run(&OneByOne(adjacency), parameters, seeds, &Alone)
 }
 
 /// As [`spread`], bit by bit, on arrays where the adjacency has them and no paths are asked for.
@@ -62,8 +74,17 @@ pub fn run<A: Adjacency>(
     seeds: &[(MemoryHash, u64)],
     crew: &dyn Crew,
 ) -> Result<SpreadOutcome, SpreadError<A::Error>> {
-    let bench = Workbench::new(adjacency, parameters);
-    drive(adjacency, parameters, seeds, bench, crew)
+    let (mut engine, hops, end) = hop_by_hop(adjacency, parameters, seeds, crew)?;
+    let seeds = seeds.iter().map(|(memory, _)| *memory);
+    let outcome = outcome(adjacency, parameters, &mut engine, hops, seeds);
+    let outcome = outcome.map_err(SpreadError::Adjacency)?;
+    match end {
+        ReportEnd::Complete => Ok(outcome),
+        ReportEnd::TooManyActivated { hop } => Err(SpreadError::TooManyActivated {
+            hop,
+            complete: Box::new(outcome),
+        }),
+    }
 }
 
 /// What a spread did, before anything has a name.
@@ -75,8 +96,7 @@ pub struct Activation {
     pub activated_total: u64,
     /// From hop 0; ends early when nothing was sent on.
     pub hops: Vec<HopStats>,
-    /// More memories are active after this hop than may be; the hops up to it are complete.
-    pub stopped_after: Option<u32>,
+    pub end: ReportEnd,
 }
 
 /// As [`run`], without reading a name, paths or missing seeds: what it takes to spread.
@@ -89,50 +109,24 @@ pub fn activate<A: Adjacency>(
     seeds: &[(MemoryHash, u64)],
     crew: &dyn Crew,
 ) -> Result<Activation, SpreadError<A::Error>> {
-    let mut bench = Workbench::new(adjacency, parameters);
-    let (hops, stopped_after) = hop_by_hop(adjacency, parameters, seeds, &mut bench, crew)?;
+    let (engine, hops, end) = hop_by_hop(adjacency, parameters, seeds, crew)?;
     Ok(Activation {
-        activated: bench.top(parameters.limit),
-        activated_total: bench.activated(),
+        activated: engine.top(parameters.limit),
+        activated_total: engine.activated(),
         hops,
-        stopped_after,
+        end,
     })
 }
 
-fn drive<A: Adjacency>(
-    adjacency: &A,
-    parameters: &SpreadParameters,
-    seeds: &[(MemoryHash, u64)],
-    mut bench: Workbench,
-    crew: &dyn Crew,
-) -> Result<SpreadOutcome, SpreadError<A::Error>> {
-    let (hops, stopped_after) = hop_by_hop(adjacency, parameters, seeds, &mut bench, crew)?;
-    let mut outcome = SpreadOutcome {
-        missing_seeds: missing(adjacency, seeds.iter().map(|(memory, _)| *memory))
-            .map_err(SpreadError::Adjacency)?,
-        hops,
-        ..SpreadOutcome::default()
-    };
-    finish(adjacency, parameters, &mut bench, &mut outcome).map_err(SpreadError::Adjacency)?;
-    match stopped_after {
-        None => Ok(outcome),
-        Some(hop) => Err(SpreadError::TooManyActivated {
-            hop,
-            complete: Box::new(outcome),
-        }),
-    }
-}
-
-/// What happened in each hop, and the one after which there were too many to go on.
-type Hops = (Vec<HopStats>, Option<u32>);
+/// The kernel after its last hop, what happened in each hop, and why no other followed.
+type Ended = (Engine, Vec<HopStats>, ReportEnd);
 
 fn hop_by_hop<A: Adjacency>(
     adjacency: &A,
     parameters: &SpreadParameters,
     seeds: &[(MemoryHash, u64)],
-    bench: &mut Workbench,
     crew: &dyn Crew,
-) -> Result<Hops, SpreadError<A::Error>> {
+) -> Result<Ended, SpreadError<A::Error>> {
     parameters.check()?;
     if seeds.len() > limits::SEEDS_MAX {
         return Err(SpreadError::TooManySeeds {
@@ -144,21 +138,17 @@ fn hop_by_hop<A: Adjacency>(
         amount: *amount,
         best: None,
     };
-    let mut arrivals: Vec<Arrival> = seeds.iter().map(inject).collect();
+    let mut engine = Engine::new(adjacency.projected(), SlotRange::ALL, parameters);
+    engine.take(seeds.iter().map(inject));
     let mut hops = Vec::with_capacity(parameters.hops as usize + 1);
-    for hop in 0..=parameters.hops {
-        bench.take(arrivals.drain(..));
-        let outlet = |outgoing: Outgoing| arrivals.push(outgoing.arrival);
-        let (stats, sent) = bench.process(adjacency, parameters, hop, (crew, outlet))?;
-        hops.push(stats);
-        if sent.outgoing == 0 && sent.kept == 0 {
-            break;
-        }
-        if parameters.is_exhausted(bench.activated()) {
-            return Ok((hops, Some(hop)));
+    loop {
+        let hop = hops.len() as u32;
+        let sent = engine.process(adjacency, parameters, hop, (crew, drop::<Outgoing>))?;
+        hops.push(sent.stats);
+        if let Some(end) = parameters.end_after(hop, sent.kept, engine.activated()) {
+            return Ok((engine, hops, end));
         }
     }
-    Ok((hops, None))
 }
 
 /// Those that do not resolve, once each, by hash.
@@ -177,28 +167,34 @@ pub(super) fn missing<A: Adjacency>(
     Ok(missing)
 }
 
-pub(super) fn finish<A: Adjacency>(
+/// The answer of a kernel that has seen the whole graph.
+pub(super) fn outcome<A: Adjacency>(
     adjacency: &A,
     parameters: &SpreadParameters,
-    bench: &mut Workbench,
-    outcome: &mut SpreadOutcome,
-) -> Result<(), A::Error> {
-    let mut trace = Trace::default();
-    trace.extend(bench.take_trace());
-    outcome.activated_total = bench.activated();
-    outcome.edges_followed = edges_followed(&outcome.hops);
-    for (memory, total) in bench.top(parameters.limit) {
+    engine: &mut Engine,
+    hops: Vec<HopStats>,
+    seeds: impl Iterator<Item = MemoryHash>,
+) -> Result<SpreadOutcome, A::Error> {
+    let (mut trace, mut activated) = (Trace::default(), Vec::new());
+    trace.extend(std::mem::take(&mut engine.trace));
+    for (memory, total) in engine.top(parameters.limit) {
         let mut path = Vec::new();
         for step in trace.path(memory) {
             let id = adjacency.id(step.memory)?;
             path.push(step.named(id));
         }
-        outcome.activated.push(Activated {
+        activated.push(Activated {
             memory,
             id: adjacency.id(memory)?,
             total,
             path,
         });
     }
-    Ok(())
+    Ok(SpreadOutcome {
+        activated,
+        activated_total: engine.activated(),
+        edges_followed: edges_followed(&hops),
+        hops,
+        missing_seeds: missing(adjacency, seeds)?,
+    })
 }

@@ -1,16 +1,32 @@
 //! The rules of activation, in the order in which they apply (docs/internals/protocols/spread.md).
 //!
-//! Every kind of spread calls these functions. The kinds differ only in where they keep amounts, how
-//! they fetch edges and how they schedule hops. The arithmetic of one share is in [`super::split`].
+//! The [kernel](super::engine) calls these functions. The arithmetic of one share is in [`super::split`].
 //!
 //! The caller prunes memories that do not exist or do not pass the filter.
 
 use std::cmp::Ordering;
 
-use super::OutEdge;
 use super::parameters::{Normalization, SpreadParameters};
 use super::split::Split;
+use super::wire::ReportEnd;
 use crate::types::{Relation, Unit};
+
+/// Why `async` does not take these rules.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("async mode supports only linear rules, which excludes {rule}; use exact mode")]
+pub struct NotLinear {
+    pub rule: &'static str,
+}
+
+/// # Errors
+/// The first rule that is not linear, or needs whole hops.
+pub fn check_rules(parameters: &SpreadParameters) -> Result<(), NotLinear> {
+    let paths = parameters.explain.then_some("explaining paths");
+    match parameters.nonlinear_rule().or(paths) {
+        Some(rule) => Err(NotLinear { rule }),
+        None => Ok(()),
+    }
+}
 
 impl SpreadParameters {
     /// Threshold, then revisit factor: what counts of all that `arrived` at a memory in one hop.
@@ -34,7 +50,11 @@ impl SpreadParameters {
     }
 
     /// Relation filter and factor: the weight that counts, or `None` if the edge is not followed.
+    #[inline]
     pub(super) fn effective_weight(&self, relation: &Relation, weight: Unit) -> Option<Unit> {
+        if self.ignores_relations() {
+            return Some(weight);
+        }
         let followed = self.relations.as_ref();
         if followed.is_some_and(|followed| !relation.is_among(followed)) {
             return None;
@@ -47,15 +67,13 @@ impl SpreadParameters {
     /// Decay, normalization and fan limit: replaces the effective weights of one memory's followed edges
     /// by their shares of `amount`, and removes the edges that carry nothing. `tie_break` must order
     /// edges by target hash, then relation.
-    ///
-    /// Returns whether any edge had weight.
     #[inline]
     pub(super) fn divide<E>(
         &self,
         amount: u64,
         edges: &mut Vec<(u64, E)>,
         tie_break: impl Fn(&E, &E) -> Ordering,
-    ) -> bool {
+    ) {
         let sum = edges.iter().map(|(weight, _)| u128::from(*weight)).sum();
         let split = Split::new(amount, self.decay, sum, self.normalization);
         edges.retain_mut(|(value, _)| {
@@ -70,28 +88,19 @@ impl SpreadParameters {
             });
             edges.truncate(limit);
         }
-        sum > 0
-    }
-
-    /// The shares of `amount` that travel over a memory's edges; `None` if no followed edge has weight.
-    pub(super) fn shares<'a>(
-        &self,
-        amount: u64,
-        edges: &'a [OutEdge],
-    ) -> Option<Vec<(u64, &'a OutEdge)>> {
-        let followed = edges.iter().filter_map(|edge| {
-            let weight = self.effective_weight(&edge.relation, edge.weight)?;
-            Some((weight.bits(), edge))
-        });
-        let mut shares = followed.collect();
-        let tie_break = |a: &&OutEdge, b: &&OutEdge| (a.to, &a.relation).cmp(&(b.to, &b.relation));
-        self.divide(amount, &mut shares, tie_break)
-            .then_some(shares)
     }
 
     /// Whether no further hop may be processed.
     pub(super) fn is_exhausted(&self, activated: u64) -> bool {
         activated > self.activated_max as u64
+    }
+
+    /// How a spread ends after `hop`, if it does. `emitted` counts the arrivals of the next hop.
+    pub(super) fn end_after(&self, hop: u32, emitted: u64, activated: u64) -> Option<ReportEnd> {
+        if emitted == 0 {
+            return Some(ReportEnd::Complete);
+        }
+        (self.is_exhausted(activated)).then_some(ReportEnd::TooManyActivated { hop })
     }
 
     /// Whether [`Self::effective_weight`] leaves every edge as it is.

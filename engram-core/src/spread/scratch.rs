@@ -4,11 +4,15 @@
 use std::ops::Range;
 
 use crate::kernel::prefetch;
+use crate::types::MemoryHash;
 
 /// Vertices in one word of marks.
 pub(super) const BLOCK: usize = u64::BITS as usize;
 /// Amounts that an [`Adder`] holds back.
 const DELAY: usize = 32;
+
+/// A memory, its vertex, and the amount that it sends.
+pub(super) type Sender = (MemoryHash, u32, u64);
 
 /// How the vertices with arrivals are found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,7 +49,7 @@ pub(super) struct Scratch {
     /// Edges of these.
     pub(super) expected: u64,
     /// Those that send over edges which have to be read.
-    pub(super) others: Vec<(u32, u64)>,
+    pub(super) others: Vec<Sender>,
 }
 
 /// Amounts by vertex, and a bit for each that is above 0. The bits fit in a cache, while the amounts do not.

@@ -3,106 +3,50 @@
 //! Encoded as a version byte and postcard. Decoding is bounded by the caller's bytes, allocates
 //! no more than they justify, and answers hostile input with a [`WireError`].
 
+use std::collections::BTreeSet;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::ledger::{ByRemaining, Cells};
 use super::outcome::HopStats;
-use super::parameters::SpreadParameters;
+use super::packed::Frame;
+use super::plan::SpreadPlan;
 use crate::limits;
-use crate::types::{
-    EdgeContext, HashSlot, MemoryHash, MemoryId, NodeId, PartitionId, Relation, SlotRange,
-};
+use crate::types::{EdgeContext, MemoryHash, MemoryId, NodeId, PartitionId, Relation};
 
-pub(super) const VERSION: u8 = 3;
+const VERSION: u8 = 5;
 
 /// 128 random bits that name a query.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct QueryId(pub [u8; 16]);
 
-/// A partition that takes part, with the slots whose memories it holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartitionPlan {
-    pub partition: PartitionId,
-    pub slots: SlotRange,
-}
-
-/// A node that takes part, with the partitions it answers for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ParticipantPlan {
-    pub node: NodeId,
-    pub partitions: Vec<PartitionPlan>,
-}
-
-/// Activation injected at hop 0.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seed {
-    pub memory: MemoryHash,
-    pub slot: HashSlot,
-    pub amount: u64,
-}
-
-impl Seed {
-    pub(super) fn arrival(&self) -> Arrival {
-        Arrival {
-            target: self.memory,
-            amount: self.amount,
-            best: None,
-        }
-    }
-}
-
-/// How a spread runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SpreadMode {
-    /// Hop by hop, the same bits on every layout.
-    #[default]
-    Exact,
-    /// Residual push, with a bound on what it lacks.
-    Async {
-        /// Amounts below it count and do not travel on.
-        cut_off: u64,
-    },
-}
-
-/// From the coordinator to each participant, at the beginning.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SpreadStart {
+/// What the nodes of a running spread tell each other. Delivering one twice does no harm.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Message {
     pub query: QueryId,
     pub attempt: u32,
-    pub coordinator: NodeId,
-    /// All participants; every slot belongs to exactly one partition of one of them.
-    pub participants: Vec<ParticipantPlan>,
-    pub parameters: SpreadParameters,
-    /// Partitions that nobody serves: what goes to them is missing.
-    pub unreachable: Vec<PartitionPlan>,
-    pub mode: SpreadMode,
-    /// Credit of the receiver in `async`.
-    pub credit: u64,
-    /// For the adjacency: the filter as the caller wrote it; empty: none.
-    pub filter: String,
-    /// For the adjacency: the time at which decay is read.
-    pub now_millis: u64,
-    /// Those of the receiver's partitions.
-    pub seeds: Vec<Seed>,
+    pub source: NodeId,
+    pub content: Content,
 }
 
-/// From the coordinator to a participant, while the query runs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Control {
-    pub query: QueryId,
-    pub attempt: u32,
-    /// Counts the controls to the receiver in this attempt, from 1.
-    pub number: u64,
-    /// Credit that was asked for; 0: none.
-    pub credit: u64,
-    /// How many exclusions there have been.
-    pub exclusion: u32,
-    /// All nodes that no longer take part.
-    pub excluded: Vec<NodeId>,
-    /// The query is over: it may be forgotten.
-    pub is_over: bool,
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Content {
+    /// To a participant.
+    Frame(Box<Frame>),
+    /// To a participant: these nodes no longer take part.
+    Excluded(BTreeSet<NodeId>),
+    /// To a participant: the attempt is over, and may be forgotten.
+    Over,
+    /// To the coordinator.
+    Report(Box<Report>),
+    /// To the coordinator: the attempt cannot go on with this node.
+    Fault { node: NodeId, reason: String },
+    /// To the coordinator: another attempt would exceed the same limit.
+    Exhausted(String),
 }
 
 /// The best single share of an amount: greatest share, then least source, then least relation.
@@ -114,43 +58,12 @@ pub struct Best {
 }
 
 /// Activation for one memory in one hop.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arrival {
     pub target: MemoryHash,
     pub amount: u64,
     /// With `explain`.
     pub best: Option<Best>,
-}
-
-/// What one partition sends another in one hop; empty when that is nothing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Section {
-    pub from: PartitionId,
-    pub to: PartitionId,
-    pub arrivals: Vec<Arrival>,
-}
-
-/// From one participant to another, one per hop.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Frame {
-    pub query: QueryId,
-    pub attempt: u32,
-    pub source: NodeId,
-    /// The hop at which the activations arrive; the first frames are of hop 1.
-    pub hop: u32,
-    pub lamport: u64,
-    /// Counts the frames of the source in this attempt, from 1.
-    pub sequence: u64,
-    /// Unused in `exact`.
-    pub credit: u64,
-    /// Distinct memories activated at the source up to the hop before.
-    pub activated: u64,
-    /// Arrivals that the source sends to all participants for this hop; all 0 = finished.
-    pub emitted: u64,
-    /// What the source did in the hop before.
-    pub stats: HopStats,
-    /// One per (source partition, target partition), in the order of the plan.
-    pub sections: Vec<Section>,
 }
 
 /// With `explain`: one (memory, hop) that counted.
@@ -164,186 +77,123 @@ pub struct TraceEntry {
     pub best: Option<Best>,
 }
 
-/// How a participant ended. Equal at all of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// How a participant ended. In `exact` mode it is equal at all of them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReportEnd {
+    #[default]
     Complete,
     /// More than `activated_max` memories were active after `hop`, which is complete; no further
     /// hop was processed.
-    TooManyActivated {
-        hop: u32,
-    },
+    TooManyActivated { hop: u32 },
 }
 
-/// From a participant to the coordinator, at its end.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// All that a participant has done so far. In `exact` mode it reports once, at its end.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    pub query: QueryId,
-    pub attempt: u32,
-    pub source: NodeId,
-    pub lamport: u64,
+    /// A report replaces those with lower numbers.
+    pub sequence: u32,
     pub end: ReportEnd,
     pub hops: Vec<HopStats>,
     /// Pinned state of each of its partitions.
     pub pinned: Vec<(PartitionId, EdgeContext)>,
-    /// The most activated, at most the query's limit: greatest total, then least hash.
-    pub activated: Vec<(MemoryHash, u64)>,
+    /// The most activated with their totals, one more than the query's limit, in any order.
+    pub activated: Vec<((MemoryHash, MemoryId), u64)>,
     /// Activated in all.
     pub activated_total: u64,
     pub missing_seeds: Vec<MemoryHash>,
-    /// Activation sent to other partitions and consumed from others and from seeds, complete when
-    /// the end is.
+    /// Activation sent to other partitions, and consumed from others and from seeds.
     pub sent: Cells,
     pub consumed: Cells,
-    /// What rounding can have taken, at most.
-    pub rounding: ByRemaining,
+    /// What rounding and the cut-off can have taken, at most.
+    pub pruned: ByRemaining,
     /// With `explain`.
     pub trace: Vec<TraceEntry>,
-    /// Ids of `activated`, and with `explain` of the memories in `trace`, in any order.
+    /// Ids of the memories in `trace`.
     pub names: Vec<(MemoryHash, MemoryId)>,
 }
 
 /// Why bytes are no message of a spread.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    #[error("{what} has {bytes} bytes; the limit is {max}")]
-    TooLong {
-        what: &'static str,
-        bytes: usize,
-        max: usize,
-    },
-    #[error("{what} has format version {found}, but this build reads version {VERSION}")]
-    Version { what: &'static str, found: u8 },
-    #[error("{what} cannot be decoded: {reason}")]
-    Malformed { what: &'static str, reason: String },
+    #[error("a message of a spread has {bytes} bytes; the limit is {max}")]
+    TooLong { bytes: usize, max: usize },
+    #[error("a message of a spread has version {found}, but this build reads version {VERSION}")]
+    Version { found: u8 },
+    #[error("a message of a spread cannot be decoded: {0}")]
+    Malformed(String),
 }
 
-/// Encoding and bounded decoding of a message.
-macro_rules! coded {
-    ($name:ident, $what:literal, $max:expr) => {
-        impl $name {
-            #[must_use]
-            pub fn encode(&self) -> Vec<u8> {
-                $crate::spread::wire::encode(self)
-            }
+impl Message {
+    /// The amounts that it carries.
+    #[must_use]
+    pub fn amounts(&self) -> u64 {
+        match &self.content {
+            Content::Frame(frame) => frame.amounts(),
+            _ => 0,
+        }
+    }
 
-            /// # Errors
-            /// When the bytes are too many, of another version, cut or malformed.
-            pub fn decode(bytes: &[u8]) -> Result<Self, $crate::spread::WireError> {
-                let value: Self = $crate::spread::wire::decode($what, bytes, $max)?;
-                value
-                    .check_form()
-                    .map_err(|reason| $crate::spread::WireError::Malformed {
-                        what: $what,
-                        reason,
-                    })?;
-                Ok(value)
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        appended(vec![VERSION], self)
+    }
+
+    /// # Errors
+    /// When the bytes are too many, of another version, cut or malformed.
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let message: Self = decode(bytes, limits::SPREAD_FRAME_BYTES_MAX)?;
+        if let Content::Report(report) = &message.content {
+            let mut bests = report.trace.iter().filter_map(|entry| entry.best.as_ref());
+            if !bests.all(|best| Relation::is_name(best.relation.as_str())) {
+                return Err(WireError::Malformed("a relation is too long".into()));
             }
         }
-    };
+        Ok(message)
+    }
 }
 
-pub(in crate::spread) use coded;
+impl SpreadPlan {
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        appended(vec![VERSION], self)
+    }
 
-coded!(SpreadStart, "spread start", limits::SPREAD_START_BYTES_MAX);
-coded!(Control, "spread control", limits::SPREAD_START_BYTES_MAX);
-coded!(Frame, "spread frame", limits::SPREAD_FRAME_BYTES_MAX);
-coded!(Report, "spread report", limits::SPREAD_FRAME_BYTES_MAX);
+    /// # Errors
+    /// When the bytes are too many, of another version, cut or malformed.
+    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        decode(bytes, limits::SPREAD_START_BYTES_MAX)
+    }
 
-pub(super) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    let encoded = postcard::to_extend(value, vec![VERSION]);
+    /// A message of this attempt.
+    #[must_use]
+    pub fn message(&self, source: NodeId, content: Content) -> Message {
+        Message {
+            query: self.query,
+            attempt: self.attempt,
+            source,
+            content,
+        }
+    }
+}
+
+pub(super) fn appended(bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
+    let encoded = postcard::to_extend(value, bytes);
     assert!(encoded.is_ok(), "memory takes every message");
     encoded.unwrap_or_default()
 }
 
-pub(super) fn decode<T: DeserializeOwned>(
-    what: &'static str,
-    bytes: &[u8],
-    max: usize,
-) -> Result<T, WireError> {
-    decode_with((what, VERSION), bytes, max, take)
-}
-
-/// Takes a value off the front of `bytes`.
-pub(super) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, String> {
-    let (value, rest) = postcard::take_from_bytes(bytes).map_err(|error| error.to_string())?;
-    *bytes = rest;
-    Ok(value)
-}
-
-/// Checks the length and the version, and that `take` leaves nothing.
-pub(super) fn decode_with<T>(
-    (what, expected): (&'static str, u8),
-    bytes: &[u8],
-    max: usize,
-    take: impl FnOnce(&mut &[u8]) -> Result<T, String>,
-) -> Result<T, WireError> {
+fn decode<T: DeserializeOwned>(bytes: &[u8], max: usize) -> Result<T, WireError> {
     if bytes.len() > max {
-        return Err(WireError::TooLong {
-            what,
-            bytes: bytes.len(),
-            max,
-        });
+        let bytes = bytes.len();
+        return Err(WireError::TooLong { bytes, max });
     }
-    let malformed = |reason: String| WireError::Malformed { what, reason };
-    let Some((version, mut rest)) = bytes.split_first() else {
-        return Err(malformed("it is empty".into()));
-    };
-    if *version != expected {
-        return Err(WireError::Version {
-            what,
-            found: *version,
-        });
-    }
-    let value = take(&mut rest).map_err(malformed)?;
-    if rest.is_empty() {
-        Ok(value)
-    } else {
-        Err(malformed(format!("{} trailing bytes", rest.len())))
-    }
-}
-
-pub(super) fn check_relation(relation: &Relation) -> Result<(), String> {
-    Relation::new(relation.as_str())
-        .map(|_| ())
-        .ok_or_else(|| "a relation is too long or empty".into())
-}
-
-impl SpreadStart {
-    fn check_form(&self) -> Result<(), String> {
-        self.parameters.check().map_err(|error| error.to_string())?;
-        if self.filter.len() > limits::FILTER_BYTES_MAX {
-            return Err("the filter is too long".into());
-        }
-        self.check().map_err(|error| error.to_string())
-    }
-}
-
-impl Control {
-    #[allow(
-        clippy::unused_self,
-        clippy::unnecessary_wraps,
-        reason = "every message has a check of its form"
-    )]
-    fn check_form(&self) -> Result<(), String> {
-        Ok(())
-    }
-}
-
-impl Frame {
-    fn check_form(&self) -> Result<(), String> {
-        let arrivals = self.sections.iter().flat_map(|section| &section.arrivals);
-        arrivals
-            .filter_map(|arrival| arrival.best.as_ref())
-            .try_for_each(|best| check_relation(&best.relation))
-    }
-}
-
-impl Report {
-    pub(super) fn check_form(&self) -> Result<(), String> {
-        let bests = self.trace.iter().filter_map(|entry| entry.best.as_ref());
-        bests
-            .map(|best| &best.relation)
-            .try_for_each(check_relation)
+    match bytes.split_first() {
+        None => Err(WireError::Malformed("it is empty".into())),
+        Some((&VERSION, body)) => match postcard::take_from_bytes(body) {
+            Ok((value, [])) => Ok(value),
+            Ok(_) => Err(WireError::Malformed("it has trailing bytes".into())),
+            Err(error) => Err(WireError::Malformed(error.to_string())),
+        },
+        Some((&found, _)) => Err(WireError::Version { found }),
     }
 }

@@ -17,7 +17,6 @@ pub struct Draft<'a> {
     changes: [Changes; Family::ALL.len()],
     /// Ranges that were deleted below `changes`, which has all that was written to them since.
     emptied: Vec<Emptied>,
-    bytes: usize,
 }
 
 struct Emptied {
@@ -39,13 +38,11 @@ impl<'a> Draft<'a> {
             under,
             changes: Default::default(),
             emptied: Vec::new(),
-            bytes: 0,
         }
     }
 
     /// Adds a batch behind those before.
     pub fn add(&mut self, batch: Batch) {
-        self.bytes += batch.bytes();
         for op in batch.into_ops() {
             match op {
                 BatchOp::Put { family, key, value } => {
@@ -63,15 +60,9 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Keys and values that were added, in bytes.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.bytes
-    }
-
     /// All of it, to be written as one.
     #[must_use]
-    pub fn into_batch(self) -> Batch {
+    pub(crate) fn into_batch(self) -> Batch {
         let mut batch = Batch::new();
         for Emptied { family, start, end } in self.emptied {
             batch.delete_range(family, start, end);

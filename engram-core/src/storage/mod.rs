@@ -12,10 +12,9 @@ pub(crate) use draft::overlaid;
 pub use engram_types::storage::*;
 pub use memory::{Damage, MemoryStorage};
 #[cfg(feature = "rocksdb")]
-pub use rocks::{RocksOptions, RocksSettings, RocksStorage, Salvage, StoreLock};
+pub use rocks::{RocksOptions, RocksStorage, Salvage, StoreLock};
 
 /// The reason of a [`StorageError::Table`] when only the disk's reserve is left.
-#[doc(hidden)]
 pub const NO_ROOM: &str = "the disk is too full for it";
 
 #[cfg(test)]

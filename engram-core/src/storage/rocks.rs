@@ -34,7 +34,7 @@ use self::files::{TABLE_SUFFIX, WatermarkFile, bytes_of, io_error, wal_bytes};
 use self::reclaim::Tidiness;
 use self::reserve::{OPENING_BYTES, Reserve};
 pub use self::salvage::Salvage;
-pub use self::settings::{RocksOptions, RocksSettings};
+pub use self::settings::RocksOptions;
 use self::tables::TableFiles;
 use super::wal::sync_stamp;
 use super::{
@@ -113,14 +113,6 @@ impl RocksStorage {
     /// [`StorageError::Corrupt`] when acknowledged data is damaged or missing; [`StorageError::Open`] when the
     /// directory cannot be used or another process holds it.
     pub fn open(path: &Path, options: RocksOptions) -> Result<Self, StorageError> {
-        Self::open_with(path, options.into())
-    }
-
-    /// As [`Self::open`], with all resource limits given.
-    ///
-    /// # Errors
-    /// As [`Self::open`].
-    pub fn open_with(path: &Path, settings: RocksSettings) -> Result<Self, StorageError> {
         std::fs::create_dir_all(path).map_err(io_error(path))?;
         let lock = StoreLock::acquire(path)?;
         let torn_bytes = recovery::prepare(&lock)?;
@@ -133,15 +125,14 @@ impl RocksStorage {
             pauses_compactions: reserve.is_down_to_ballast(),
         };
         reserve.release(OPENING_BYTES);
-        let options = settings.sizes;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
-        let db = open_database(path, settings, &cache, disk).or_else(|error| {
+        let db = open_database(path, options, &cache, disk).or_else(|error| {
             if !error.as_ref().contains("No space left") {
                 return Err(error);
             }
             // Whatever the plan, RocksDB flushes a memtable that the log fills.
             reserve.release(u64::MAX);
-            open_database(path, settings, &cache, disk)
+            open_database(path, options, &cache, disk)
         });
         let db = db.map_err(|error| open_error(path, &error))?;
         if reserve.room().fullness == Fullness::Roomy {
@@ -216,17 +207,17 @@ impl DiskPlan {
 /// deleted store stays until it is closed. Its successor is opened under another spelling of the path.
 fn open_database(
     path: &Path,
-    settings: RocksSettings,
+    limits: RocksOptions,
     cache: &Cache,
     disk: DiskPlan,
 ) -> Result<DB, rocksdb::Error> {
     static RESPELLINGS: AtomicUsize = AtomicUsize::new(0);
     let open = |spelling: &Path| {
         let families = Family::ALL.map(|family| {
-            let options = family_options(family, settings.sizes, cache);
-            ColumnFamilyDescriptor::new(family.name(), disk.fit_family(options, settings.sizes))
+            let options = family_options(family, limits, cache);
+            ColumnFamilyDescriptor::new(family.name(), disk.fit_family(options, limits))
         });
-        let options = disk.fit_database(database_options(settings));
+        let options = disk.fit_database(database_options(limits));
         DB::open_cf_descriptors(&options, spelling, families)
     };
     match open(path) {
@@ -238,12 +229,12 @@ fn open_database(
     }
 }
 
-fn database_options(settings: RocksSettings) -> Options {
+fn database_options(limits: RocksOptions) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-    options.set_max_open_files(i32::try_from(settings.open_files()).unwrap_or(i32::MAX));
+    options.set_max_open_files(i32::try_from(limits.open_files()).unwrap_or(i32::MAX));
     options.set_table_cache_num_shard_bits(TABLE_CACHE_SHARD_BITS);
     // With a limit on open files only 16 tables are opened at first; the default starts 15 threads per family for that.
     options.set_max_file_opening_threads(1);

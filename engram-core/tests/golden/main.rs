@@ -166,11 +166,11 @@ fn write_history(storage: &MemoryStorage) {
         confidence: half(),
     };
     let deltas = partition
-        .accept_local(ActorId([5; 16]), &[change(1, contribute.clone())])
+        .accept_local(ActorId([5; 16]), &[change(1, contribute.clone())], || true)
         .expect("accepted");
     apply(PartitionCommand::Adopt { deltas });
     partition
-        .accept_local(ActorId([5; 16]), &[change(2, contribute)])
+        .accept_local(ActorId([5; 16]), &[change(2, contribute)], || true)
         .expect("accepted");
 }
 
@@ -183,7 +183,11 @@ fn shown(view: &PartitionView) -> String {
         let bits: Vec<u32> = bits.collect();
         writeln!(text, "memory {} {bits:?}", as_in_0_1(&found.memory)).expect("into memory");
     }
-    for edge in view.export_edges(None, usize::MAX).expect("reads").edges {
+    for edge in view
+        .export_edges(None, usize::MAX, false)
+        .expect("reads")
+        .edges
+    {
         writeln!(text, "edge {edge:?}").expect("into memory");
     }
     text

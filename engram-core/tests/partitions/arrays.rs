@@ -95,7 +95,7 @@ impl Pair {
             change: EdgeChange::Contribute { weight, confidence },
         };
         let actor = ActorId([8; 16]);
-        let deltas = self.with_arrays.accept_local(actor, &[change]);
+        let deltas = self.with_arrays.accept_local(actor, &[change], || true);
         let deltas = deltas.expect("accepts");
         self.without.receive_overlay(&deltas).expect("receives");
     }

@@ -128,7 +128,8 @@ impl Replica {
         let source = source
             .as_mut()
             .map(|source| source as &mut dyn std::io::Read);
-        self.partition = Partition::open_with(shared, P, source, self.options).expect("opens");
+        self.partition =
+            Partition::open_among(shared, P, source, (self.options, &|_| None)).expect("opens");
     }
 
     fn move_away(&mut self) {
@@ -139,7 +140,8 @@ impl Replica {
         let shared: Arc<dyn Storage> = Arc::new(self.storage.clone());
         let (source, batch) = (&mut bytes.as_slice(), Batch::new());
         self.partition =
-            Partition::install_with(shared, P, source, batch, self.options).expect("installs");
+            Partition::install_among(shared, P, source, batch, (self.options, &|_| None))
+                .expect("installs");
     }
 
     fn marks(&self, last: u64) -> Vec<MarkDigests> {

@@ -8,8 +8,8 @@ use engram_core::command::{Op, OutEdge};
 use engram_core::filter::Filter;
 use engram_core::partition::{LocalChange, Partition, PartitionAdjacency};
 use engram_core::spread::{
-    self, Coordinator, Frame, Normalization, Participant, ParticipantPlan, PartitionPlan, QueryId,
-    Seed, SpreadMode, SpreadOutcome, SpreadParameters, SpreadPlan, Step,
+    self, Alone, Content, Coordinator, Delivery, Message, Normalization, Pace, Participant,
+    PartitionPlan, QueryId, Seed, SpreadMode, SpreadOutcome, SpreadParameters, SpreadPlan,
 };
 use engram_core::storage::{Batch, Durability, MemoryStorage, Storage};
 use engram_core::types::{
@@ -118,7 +118,7 @@ impl Layout {
             change,
         };
         self.of(&from)
-            .accept_local(ActorId([8; 16]), &[change])
+            .accept_local(ActorId([8; 16]), &[change], || true)
             .expect("accepts");
     }
 
@@ -130,19 +130,10 @@ impl Layout {
     /// Over participants: `nodes` nodes share the partitions, frames arrive in a random order,
     /// some twice.
     fn spread(&self, nodes: usize, query: &Query, seed: u64) -> SpreadOutcome {
-        let plan_of = |partition: &Arc<Partition>| PartitionPlan {
+        let plan_of = |(index, partition): (usize, &Arc<Partition>)| PartitionPlan {
             partition: partition.id(),
             slots: partition.slots(),
-        };
-        let participant = |node: usize| ParticipantPlan {
-            node: NodeId(node as u64 + 1),
-            partitions: self
-                .partitions
-                .iter()
-                .skip(node)
-                .step_by(nodes)
-                .map(plan_of)
-                .collect(),
+            node: Some(NodeId((index % nodes) as u64 + 1)),
         };
         let seeds = query.seeds.iter().map(|(n, amount)| Seed {
             memory: id(*n).hash(),
@@ -153,8 +144,7 @@ impl Layout {
             query: QueryId([3; 16]),
             attempt: 1,
             coordinator: NodeId(1),
-            participants: (0..nodes).map(participant).collect(),
-            unreachable: Vec::new(),
+            partitions: self.partitions.iter().enumerate().map(plan_of).collect(),
             mode: SpreadMode::Exact,
             parameters: query.parameters.clone(),
             filter: query.filter.to_owned(),
@@ -166,15 +156,12 @@ impl Layout {
             .starts()
             .into_iter()
             .map(|(node, start)| {
-                let own = self
-                    .partitions
-                    .iter()
-                    .skip(node.0 as usize - 1)
-                    .step_by(nodes);
-                let own = own
-                    .map(|p| (p.id(), self.adjacency(p, query.filter)))
-                    .collect();
-                Participant::new(start, node, own).expect("a participant")
+                let mut participant =
+                    Participant::new(start, node, Delivery::Direct).expect("fits");
+                for place in participant.lacking().into_keys() {
+                    participant.open(place, self.adjacency(&self.partitions[place], query.filter));
+                }
+                participant
             })
             .collect();
         deliver(&mut running, &mut coordinator, seed)
@@ -187,27 +174,26 @@ fn deliver(
     seed: u64,
 ) -> SpreadOutcome {
     let mut numbers = Numbers(seed);
-    let mut flying: Vec<(NodeId, Frame)> = Vec::new();
-    let mut outcome = None;
-    let mut take = |step: Step, flying: &mut Vec<(NodeId, Frame)>| {
-        flying.extend(step.frames);
-        if let Some(report) = step.report {
-            let finished = coordinator.on_report(report).expect("a report");
-            outcome = finished.map(|finished| finished.outcome).or(outcome.take());
-        }
+    let advance = |participant: &mut Participant<_>| {
+        let step = participant.advance(Pace::Whole, &Alone);
+        step.expect("reads").messages
     };
-    for participant in running.iter_mut() {
-        take(participant.begin().expect("begins"), &mut flying);
-    }
-    while !flying.is_empty() {
-        let (to, frame) = flying.swap_remove(numbers.below(flying.len()));
+    let mut flying: Vec<(NodeId, Message)> = running.iter_mut().flat_map(advance).collect();
+    loop {
+        let (to, message) = flying.swap_remove(numbers.below(flying.len()));
         if numbers.below(4) == 0 {
-            flying.push((to, frame.clone()));
+            flying.push((to, message.clone()));
+        }
+        if let Content::Report(report) = message.content {
+            match coordinator.on_report(message.source, *report) {
+                Ok(None) => continue,
+                finished => return finished.expect("fits").expect("the last").outcome,
+            }
         }
         let participant = &mut running[to.0 as usize - 1];
-        take(participant.on_frame(frame).expect("a frame"), &mut flying);
+        participant.receive(message).expect("a frame");
+        flying.extend(advance(participant));
     }
-    outcome.expect("all have reported")
 }
 
 fn edge(numbers: &mut Numbers) -> OutEdge {
@@ -228,9 +214,9 @@ struct Query {
     seeds: Vec<(usize, u64)>,
 }
 
-fn queries() -> Vec<Query> {
+fn queries(explain: bool) -> Vec<Query> {
     let plain = SpreadParameters {
-        explain: true,
+        explain,
         limit: 500,
         ..SpreadParameters::default()
     };
@@ -290,7 +276,7 @@ fn spreading_gives_the_same_bits_on_every_layout() {
         .map(|(nodes, parts)| (nodes, Layout::new(parts)))
         .collect();
     layouts.iter().for_each(|(_, layout)| layout.fill());
-    for query in queries() {
+    for query in [true, false].into_iter().flat_map(queries) {
         let adjacency = single.adjacency(&single.partitions[0], query.filter);
         let seeds: Vec<_> = query
             .seeds

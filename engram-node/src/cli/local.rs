@@ -26,14 +26,14 @@ pub fn open(
             DatabaseUse::Pack => open_pack(&path).await,
             _ => options.wait(wait).open(&path).await,
         };
-        match opened {
-            Ok(local) => Ok(Arc::new(Directory(local)) as Arc<dyn Database>),
-            Err(error) => Err(failure(&error, &path)),
-        }
+        let local = opened.map_err(|error| failure(&error, &path))?;
+        let has_upgraded = local.has_upgraded().await;
+        Ok(Arc::new(Directory(local, has_upgraded)) as Arc<dyn Database>)
     })
 }
 
-struct Directory(Local);
+/// With whether opening it has upgraded it.
+struct Directory(Local, bool);
 
 impl Database for Directory {
     fn client_builder(&self) -> ClientBuilder {
@@ -43,6 +43,10 @@ impl Database for Directory {
     fn connect(&self) -> BoxFuture<io::Result<Box<dyn Stream>>> {
         let local = self.0.clone();
         Box::pin(async move { local.connect_stream().await.map_err(io::Error::other) })
+    }
+
+    fn has_upgraded(&self) -> bool {
+        self.1
     }
 
     fn console_files(&self) -> ConsoleFiles {

@@ -9,14 +9,9 @@ mod recover;
 pub mod repair;
 pub mod start;
 
-use std::process::ExitCode;
-
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use engram_cli::{ClientCommand, Group, with_groups};
-pub use engram_cli::{
-    backup, bulk, cluster, context, edge, ends, export, failure, import, memory, output, recall,
-    space, spread, text, vector, walk,
-};
+pub use engram_cli::{failure, output, progress, text};
 use engram_core::storage::RocksOptions;
 pub use engram_server::commands::{cert, token};
 
@@ -67,7 +62,7 @@ enum Command {
     /// Create TLS certificates for a cluster
     #[command(display_order = Group::Access as usize)]
     Cert(cert::CertArgs),
-    /// Create bearer tokens for clients
+    /// Create bearer tokens that reach all spaces, such as the administrator's
     #[command(display_order = Group::Access as usize)]
     Token(token::TokenArgs),
     /// Print a completion script for a shell
@@ -99,13 +94,6 @@ fn parse(matches: &ArgMatches) -> Result<Command, clap::Error> {
 }
 
 /// Runs the command line of this process.
-#[must_use]
-pub fn main() -> ExitCode {
-    ExitCode::from(exit_status())
-}
-
-/// As [`main`], with the status as a number.
-#[doc(hidden)]
 #[must_use]
 pub fn exit_status() -> u8 {
     pages::fit_to(engram_cluster::memory::detect_limit(|path| {
@@ -172,7 +160,7 @@ fn usage_error(error: clap::Error) -> u8 {
 
 async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Exit, Failure> {
     match command {
-        Command::Demo(args) => demo::boxed_run(&args, seams).await,
+        Command::Demo(args) => demo::run(&args, seams).await,
         Command::Start(args) => start::run(args, seams).await,
         Command::Repair(args) => repair::run(&args, seams),
         Command::Recover(args) => recover::run(&args, seams),
@@ -180,7 +168,7 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
         Command::ConvertDocument => unreachable!("it runs before the runtime starts"),
         Command::Client(mut command) => {
             let matches = matches.subcommand().map_or(matches, |(_, it)| it);
-            command.run_parsed(matches, seams, local::open).await
+            command.run(matches, seams, local::open).await
         }
         Command::Pack(args) => {
             let matches = matches.subcommand().map_or(matches, |(_, it)| it);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use engram_cluster::repair::{GroupReport, Outcome, Repair, RepairFailure, Report};
 use engram_cluster::seams::Seams;
-use engram_core::storage::RocksSettings;
+use engram_core::storage::RocksOptions;
 use engram_core::types::GroupId;
 use serde_json::{Value, json};
 
@@ -33,8 +33,8 @@ pub struct RepairArgs {
     pub output: Output,
 }
 
-pub(super) fn store_settings() -> RocksSettings {
-    RocksSettings::from_budgets(STORE_MEMORY_BYTES, STORE_DESCRIPTORS)
+pub(super) fn store_settings() -> RocksOptions {
+    RocksOptions::from_budgets(STORE_MEMORY_BYTES, STORE_DESCRIPTORS)
 }
 
 pub fn run(args: &RepairArgs, seams: &Seams) -> Result<Exit, Failure> {

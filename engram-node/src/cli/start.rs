@@ -6,19 +6,21 @@ use engram_cluster::config::{ConfigError, StartArgs};
 use engram_cluster::os;
 use engram_cluster::seams::Seams;
 use engram_core::storage::StorageError;
+use engram_query::CsvSources;
+use engram_seams::signals;
 use engram_server::embedding::Configured;
 use engram_server::local::socket::Socket;
 use engram_server::server::attached::Attached;
-use engram_server::server::{self, ServerError, logging, resources, signals};
+use engram_server::server::{self, ServerError, logging, resources};
 
 use super::failure::{Exit, Failure};
 
 /// Runs a node until SIGTERM or SIGINT.
 pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     let usage = |error: ConfigError| Failure::usage(error.to_string(), "engram start --help");
-    let csv_sources = server::CsvSources::new(&args.load_csv_from().map_err(usage)?);
+    let mut config = args.resolve().map_err(usage)?;
+    let csv_sources = CsvSources::new(&config.load_csv_from);
     let csv_sources = csv_sources.map_err(|why| Failure::usage(why, "engram start --help"))?;
-    let (mut config, allowed_keys, bolt) = args.resolve_with_bolt().map_err(usage)?;
     logging::install(&config);
     server::declare_only_node();
     // These variables are often set for every process of a host, so they must not keep a node from starting.
@@ -31,23 +33,20 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     let store = resources::plan(&mut config);
     super::pages::fit_to(config.memory.memory_limit_bytes);
     let seams = Seams {
-        disk: os::seams_with(store).disk,
+        disk: os::seams(store).disk,
         tasks: os::server_tasks(),
         ..seams.clone()
     };
     // Installed first: a signal during a long start ends it in order, too.
     let shutdown = signals()?;
     tokio::pin!(shutdown);
-    let embedders = Configured::new(&config.embedding, seams.clone());
-    let embedders = Arc::new(embedders.with_allowed_keys(allowed_keys));
+    let embedders = Arc::new(Configured::new(&config.embedding, seams.clone()));
     loop {
         let (connections, attached) = Attached::beside_ports();
         let starting = Box::pin(server::start_attached_with_embedders(
             config.clone(),
             seams.clone(),
-            attached
-                .with_bolt(bolt.clone())
-                .with_csv_sources(csv_sources.clone()),
+            attached.with_csv_sources(csv_sources.clone()),
             Arc::<Configured>::clone(&embedders),
         ));
         let server = tokio::select! {

@@ -7,11 +7,12 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use engram_client::{Client, types as v1};
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::ledger::Writers;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::seams::{Seams, os};
+use engram_demo::harness::ledger::Writers;
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 use serde_json::{Value, json};
 
 use crate::rig;
@@ -179,10 +180,8 @@ impl Rig {
     }
 }
 
-fn number(value: f64) -> v1::PropertyValue {
-    v1::PropertyValue {
-        value: Some(v1::property_value::Value::Number(value)),
-    }
+fn number(value: f64) -> v1::Value {
+    Value::from(value).into()
 }
 
 fn edge_ref((from, to): (&str, &str)) -> v1::EdgeRef {

@@ -179,7 +179,9 @@ async fn without_a_majority_a_local_write_succeeds_and_its_ends_are_not_checked(
         ..Default::default()
     };
     let space = rig.cluster.client_of(0).expect("started").space(SPACE);
-    let done = space.strengthen_checked(request, EndsPolicy::Report).await;
+    let edge = request.edge.clone().unwrap();
+    let write = Box::pin(space.strengthen(request));
+    let done = space.check_ends(edge, EndsPolicy::Report, write).await;
     assert!(matches!(done.expect("accepted").ends, Ends::NotChecked(_)));
 }
 
@@ -420,6 +422,50 @@ fn a_node_that_accepts_and_never_answers_is_waited_for_aloud() {
 #[test]
 fn the_command_line_is_consistent() {
     definition().debug_assert();
+}
+
+#[test]
+fn the_short_help_has_the_common_flags_and_the_long_help_all() {
+    /// With `--endpoint`, `--local`, `--output`, `--help` and `--version`.
+    const SHORT_HELP_FLAGS_MAX: usize = 15;
+    fn check(command: &mut clap::Command) {
+        let flags = |help: clap::builder::StyledStr| {
+            let help = help.to_string();
+            // A line that continues a description is indented further.
+            let rows = help
+                .lines()
+                .filter(|it| it.starts_with("  -") || it.starts_with("      --"));
+            rows.count()
+        };
+        let (short, long) = (
+            flags(command.render_help()),
+            flags(command.render_long_help()),
+        );
+        let name = command.get_bin_name().unwrap_or_default();
+        assert!(
+            short <= SHORT_HELP_FLAGS_MAX,
+            "{name} -h shows {short} flags; choose the common ones in tools/cli/src/terminal/help.rs"
+        );
+        let is_flag = |it: &&clap::Arg| !it.is_hide_set() && !it.is_positional();
+        let visible = Vec::from_iter(command.get_arguments().filter(is_flag));
+        assert!(long >= visible.len(), "{name} --help lacks a flag");
+        for flag in visible.into_iter().filter(|it| it.is_required_set()) {
+            assert!(!flag.is_hide_short_help_set(), "{name} -h lacks {flag}");
+        }
+        command.get_subcommands_mut().for_each(check);
+    }
+    let mut root = definition();
+    root.build();
+    root.get_subcommands_mut().for_each(check);
+    for (command, common, rare) in [
+        ("spread", "--seed <", "--fan-limit <"),
+        ("start", "--data-dir <", "--log-format <"),
+    ] {
+        let help = |flag| run("127.0.0.1:1", &[command, flag]).out;
+        let (short, long) = (help("-h"), help("--help"));
+        assert!(short.contains(common) && !short.contains(rare), "{short}");
+        assert!(long.contains(common) && long.contains(rare), "{long}");
+    }
 }
 
 #[test]

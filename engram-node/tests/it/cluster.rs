@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_client::{Client, SpaceClient, types as v1};
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::ledger::{Ledger, Writers};
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::seams::{Seams, os};
+use engram_demo::harness::ledger::{Ledger, Writers};
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 
 const LIMIT: Duration = Duration::from_secs(60);
 const SPACE: &str = "test";

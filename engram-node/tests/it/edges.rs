@@ -204,17 +204,6 @@ async fn an_import_that_replaces_can_be_repeated_and_copies_keep_properties() {
     for space in ["copy", "restored"] {
         assert_eq!(edges(space).await, edges(SPACE).await, "{space}");
     }
-
-    write(&rig, "one.jsonl", [line(1.0, json!({"k": 1}))]);
-    let answer = expect(
-        &rig,
-        1,
-        "import loaded --create --dimension 2 --bulk --memories ids.jsonl --edges one.jsonl",
-    );
-    assert_eq!(
-        (&answer["edges"], &answer["rejected"]),
-        (&json!(0), &json!(1))
-    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

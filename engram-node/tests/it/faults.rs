@@ -6,9 +6,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use engram_client::types as v1;
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::seams::os;
+use engram_demo::harness::processes::{Fate, LocalCluster};
 
 use crate::rig::{self, Rig, SPACE, nothing_failed, rig};
 

@@ -3,8 +3,8 @@
 use std::io::Write as _;
 
 use engram_client::types as v1;
-use engram_node::cli::bulk::lines::{LINE_BYTES_MAX, Lines};
-use engram_node::cli::bulk::npy::{NpyError, NpyReader};
+use engram_import_export::formats::lines::{LINE_BYTES_MAX, Lines};
+use engram_import_export::formats::npy::{NpyError, NpyReader};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
@@ -89,7 +89,7 @@ async fn pipes_and_gzip_load_on_every_path() {
          engram import @ --create --memories f --embeddings g --edges h",
         "engram import @ --create --partitions 2 --colocate out --memories <(cat bare) \
          --embeddings <(cat v) --edges <(cat e)",
-        "cat bare | engram import @ --create --dimension 2 --bulk --memories - --edges <(cat e)",
+        "cat bare | engram import @ --create --dimension 2 --memories - --edges <(cat e)",
     ];
     for (number, script) in scripts.into_iter().enumerate() {
         let space = format!("s{number}");
@@ -101,7 +101,7 @@ async fn pipes_and_gzip_load_on_every_path() {
         let has_row =
             |memory: &v1::Memory| memory.id.ends_with('a') && memory.embedding == [0.6, 0.8];
         assert!(
-            script.contains("--bulk") || memories.iter().any(has_row),
+            script.contains("--dimension 2 --memories -") || memories.iter().any(has_row),
             "{script}"
         );
     }
@@ -319,7 +319,7 @@ async fn missing_ends_are_counted_or_refused() {
         ]
         .concat(),
     );
-    for (number, way) in ["", "--bulk", "--keep-times", "--colocate out"]
+    for (number, way) in ["", "--keep-times", "--colocate out"]
         .into_iter()
         .enumerate()
     {

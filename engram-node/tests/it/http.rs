@@ -543,7 +543,7 @@ fn stalled_requests_end_and_idle_connections_make_room() {
 fn every_call_is_served_and_in_the_openapi_document() {
     let node = Node::start("");
     let document = node.curl(&[&node.url("/openapi.json")]);
-    assert_eq!(document.body, engram_node::doors::http::openapi());
+    assert_eq!(document.body, engram_server::doors::http::openapi());
     let document = document.ok();
     let files = prost_types::FileDescriptorSet::decode(engram_proto::DESCRIPTORS).unwrap();
     let public = files.file.iter().filter(|it| it.package() == "engram.v1");

@@ -1,7 +1,7 @@
 //! Real processes: a bulk load during which a replica is killed, beside the same graph through the log.
 
-use engram_client::types::bulk_load_progress::Phase;
-use engram_client::{Client, types as v1};
+use engram_client::types::load_progress::Phase;
+use engram_client::{Client, Importer, SpaceClient, types as v1};
 use tokio::sync::watch;
 
 use crate::rig::{DIMENSION, PARTITIONS, Rig, SPACE, rig};
@@ -12,7 +12,23 @@ const EDGES_EACH: u64 = 4;
 const OTHER: &str = "other";
 /// So slow that a node can be killed while tables are copied.
 const RATE: &[&str] = &["--snapshot-bytes-per-second", "1000000"];
-const LOAD: [u8; 16] = [7; 16];
+const LOAD: u8 = 7;
+
+/// An importer whose batches the node holds, however few they are. `None` if they would take the log.
+pub(crate) async fn held(space: &SpaceClient, id: u8) -> Option<Importer> {
+    let offer = v1::LoadOffer {
+        id: vec![id; 16].into(),
+        ..Default::default()
+    };
+    let mut importer = space.importer();
+    let partitions = Box::pin(importer.offer(offer)).await.expect("answered");
+    partitions.map(|_| importer)
+}
+
+pub(crate) async fn memories(space: &SpaceClient) -> u64 {
+    let counted = space.count(v1::CountRequest::default()).await;
+    counted.expect("counted").count
+}
 
 fn memory(number: u64) -> v1::Memory {
     v1::Memory {
@@ -51,12 +67,12 @@ fn parts() -> impl Iterator<Item = (Vec<v1::Memory>, Vec<v1::ImportEdge>)> {
 async fn load(
     client: Client,
     phase: &watch::Sender<Phase>,
-) -> Result<v1::BulkLoadProgress, engram_client::Error> {
-    let mut load = client.space(SPACE).bulk_load(LOAD).await?;
+) -> Result<Vec<v1::LoadPartition>, engram_client::Error> {
+    let mut load = held(&client.space(SPACE), LOAD).await.expect("it is held");
     for (memories, edges) in parts() {
         load.send(memories, edges).await?;
     }
-    load.finish(|progress| {
+    load.commit(|progress| {
         // Nobody may be waiting for this phase any more.
         let _heard = phase.send(progress.phase());
     })
@@ -106,10 +122,8 @@ async fn a_bulk_load_survives_a_replica_and_equals_an_import() {
     copying.await.expect("the load got so far");
     rig.cluster.kill(2).expect("killed");
     let done = loading.await.expect("no panic").expect("loaded");
-    let filled = |one: &v1::BulkLoadedPartition| one.failure.is_empty();
-    assert!(done.partitions.iter().all(filled), "{done:#?}");
-    assert_eq!(done.memories, MEMORIES);
-    assert_eq!(done.edges, MEMORIES * EDGES_EACH);
+    assert!(done.iter().all(|it| it.failure.is_empty()), "{done:#?}");
+    assert_eq!(memories(&rig.client.space(SPACE)).await, MEMORIES);
 
     rig.cluster.restart(2).await.expect("started again");
     // The other space needs three nodes, and gossip may still take this one for dead.
@@ -125,15 +139,11 @@ async fn a_bulk_load_survives_a_replica_and_equals_an_import() {
         assert_eq!(loaded, imported);
     }
 
-    // The same again says what it said, another one is refused, and the space takes writes.
+    // The same again changes nothing, another one would take the log, and the space takes writes.
     let (again, _) = watch::channel(Phase::Unspecified);
-    let same = load(rig.client.clone(), &again).await.expect("known");
-    assert_eq!((same.memories, same.edges), (done.memories, done.edges));
-    let other = rig.client.space(SPACE).bulk_load([8; 16]).await;
-    let refused = other.expect("opened").finish(|_| ()).await.err();
-    let refused = refused.expect("the space is not empty");
-    assert_eq!(refused.code, "NOT_FRESH");
-    assert!(refused.hint.contains("--bulk"), "{refused:?}");
+    assert_eq!(load(rig.client.clone(), &again).await.expect("known"), done);
+    assert_eq!(spread(&rig, SPACE, 0).await, spread(&rig, OTHER, 0).await);
+    assert!(held(&rig.client.space(SPACE), 8).await.is_none());
     let writers = rig.writers().await;
     rig.writes_flow(&writers.ledger).await;
     writers.stop().await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use engram_client::types as v1;
 use engram_core::types::{GroupId, MemoryId};
-use engram_node::harness::ledger::Ledger;
+use engram_demo::harness::ledger::Ledger;
 use serde_json::{Value, json};
 
 use crate::rig::{self, PARTITIONS, Rig, SPACE, nothing_failed, rig};

@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use engram_api::tokens::{self, Role};
 use engram_client::{Client, Outcome, types as v1};
+use engram_cluster::config::StartArgs;
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
+use engram_cluster::seams::descriptors::Budget;
 use engram_core::storage::RocksOptions;
-use engram_node::config::StartArgs;
-use engram_node::harness::processes::{Addresses, Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::seams::descriptors::Budget;
-use engram_node::seams::{Seams, os};
-use engram_node::security::{Role, tokens};
+use engram_demo::harness::processes::{Addresses, Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 use futures::{StreamExt as _, stream};
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -582,7 +583,7 @@ async fn backup_chunks_stay_within_what_stock_clients_accept() {
     let mut config = args.resolve().unwrap();
     // Only its size ends a chunk.
     config.backup_cuts.chunk_bytes_mean = 1 << 31;
-    let starting = engram_node::server::start(config, os::seams(RocksOptions::default()));
+    let starting = engram_server::server::start(config, os::seams(RocksOptions::default()));
     let server = Box::pin(starting).await.unwrap();
     let address = server.addresses().client.clone();
     let client = Client::builder()

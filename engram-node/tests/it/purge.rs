@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use engram_client::types as v1;
+use engram_cluster::os;
 use engram_core::storage::{Family, Order, RocksOptions, Storage};
-use engram_node::seams::os;
 
 use crate::rig::{DIMENSION, PARTITIONS, Rig, SPACE, rig};
 

@@ -298,7 +298,7 @@ async fn no_vector_is_lost_or_mixed_in_unasked() {
         ("old", Some("WRONG_MODEL")),
         (model, None),
     ] {
-        let request = v1::RetrievalRequest {
+        let request = v1::SearchRequest {
             mode: v1::SearchMode::Vector.into(),
             vector: vec![1.0; LARGE],
             options: Some(v1::SearchOptions {
@@ -307,7 +307,7 @@ async fn no_vector_is_lost_or_mixed_in_unasked() {
             }),
             ..Default::default()
         };
-        let refusal = Box::pin(space.retrieve(request)).await.err();
+        let refusal = Box::pin(space.search(request)).await.err();
         assert_eq!(refusal.as_ref().map(|it| it.code.as_str()), code);
     }
     rig.equal(1).await;

@@ -6,7 +6,7 @@
 //! that applied different parts of it would drift apart.
 
 mod command;
-mod compat;
+mod commit;
 mod config;
 mod edges;
 mod field;
@@ -77,7 +77,6 @@ pub fn decode_group_command(
 
 /// The release whose rules apply an entry that [`decode_group_command`] has accepted.
 #[must_use]
-#[doc(hidden)]
 pub fn release_of(entry: &[u8]) -> Release {
     /// The field of [`wire::GroupCommand`], so that the command is skipped.
     #[derive(Clone, prost::Message)]

@@ -6,22 +6,16 @@ mod backup;
 mod chat;
 mod consolidation;
 mod history;
-mod json;
+pub(crate) mod json;
 mod log;
 mod neighbors;
-mod retrieval;
-#[cfg(feature = "peer")]
-mod text;
 mod times;
 mod v1;
 mod value;
-#[cfg(feature = "peer")]
-mod walk;
 
 use engram_types::model::{EmbeddingError, MemoryIdError, Release};
 
 pub use backup::{ChunkBuilder, decode_chunk};
-#[doc(hidden)]
 pub use consolidation::is_as_consolidated;
 pub use history::{
     change_to_api, choice_from_api, conflict_to_api, decode_record, difference_to_api,
@@ -31,12 +25,8 @@ pub use log::{
     decode_applied, decode_group_command, encode_applied, encode_group_command, release_of,
     tables_of,
 };
-#[cfg(feature = "peer")]
-pub use text::{hashes_to_peer, join_surroundings, keywords_from_peer, question_to_peer, sixteens};
 pub use v1::{decay_from_api, decay_to_api, memory_to_api, metric_from_api, quantization_from_api};
-pub use value::{properties_from_api, values_from_api, values_to_api};
-#[cfg(feature = "peer")]
-pub use walk::{ask_from_peer, expanded_from_peer, expanded_to_peer};
+pub use value::{values_from_api, values_to_api};
 
 /// Why bytes or a message are not what they claim to be.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]

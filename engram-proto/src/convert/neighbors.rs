@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use crate::v1::Edge;
 
-#[doc(hidden)]
 impl Edge {
     /// How many to read in each direction for an answer with `limit`: the ends of some may be missing.
     pub fn to_fetch(limit: usize) -> usize {

@@ -7,13 +7,11 @@ use engram_types::time::{DAY_MILLIS, Validity, shown};
 use crate::v1;
 
 impl v1::Memory {
-    #[doc(hidden)]
     #[must_use]
     pub fn validity(&self) -> Validity {
         Validity::of(|key| self.exact_property(key))
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn message_marks(&self) -> Option<MessageMarks> {
         MessageMarks::of(self.exact_property(PROPERTY).as_ref())
@@ -48,7 +46,6 @@ impl v1::Memory {
 
     /// For people: the days on which a note was stored and changed. A note states no time, has no title and is not
     /// from a file. The day on which a file was added says nothing about the age of its text.
-    #[doc(hidden)]
     #[must_use]
     pub fn storage_notes(&self) -> Vec<String> {
         let marks = self.exact_property(PROPERTY);

@@ -3,25 +3,25 @@
 use std::collections::BTreeMap;
 
 use engram_types::model::{Decay, Memory, Metric, Quantization};
+use engram_types::value::PropertiesRef;
 
-use super::{DecodeError, values_to_api};
+use super::DecodeError;
 use crate::v1 as api;
 
 /// A memory as the API shows it.
 #[must_use]
 pub fn memory_to_api(memory: &Memory, embedding: Option<Vec<f32>>) -> api::Memory {
-    let simple = (memory.properties.iter()).map(|(key, value)| (key.clone(), value.into()));
-    // So that clients of 0.1 read the integers that they could read before.
-    let repeated = (memory.values.iter())
-        .filter_map(|(key, value)| Some((key.clone(), (&value.to_simple()?).into())));
+    let properties = PropertiesRef::new(&memory.properties, &memory.values).iter();
     api::Memory {
         id: memory.id.as_str().to_owned(),
         content: memory.content.clone(),
         embedding: embedding.unwrap_or_default(),
         embedding_model: memory.embedding_model.clone(),
         labels: memory.labels.iter().cloned().collect(),
-        properties: simple.chain(repeated).collect(),
-        values: values_to_api(&memory.values),
+        properties: properties
+            .map(|(key, it)| (key.clone(), it.into()))
+            .collect(),
+        retired_properties: Vec::new(),
         expires_at_millis: memory.expires_at_millis.map(|at| at as i64),
         confidence: Some(memory.confidence.to_decimal()),
         version: memory.version.0,
@@ -31,7 +31,7 @@ pub fn memory_to_api(memory: &Memory, embedding: Option<Vec<f32>>) -> api::Memor
 }
 
 impl api::Edge {
-    /// The weight and the evidence as the engine has them, whichever release answered.
+    /// The weight and the evidence as the engine has them.
     #[must_use]
     pub fn stored(&self) -> (f64, f64) {
         (

@@ -64,7 +64,7 @@ fn rebuild(snapshot: Option<&mut dyn Read>) -> Rebuilt {
         vec![Generation::initial()],
         &mut vectors,
         &mut DEATHS.into_iter().map(Ok),
-        snapshot,
+        (snapshot, None),
     )
     .expect("a bad snapshot does not prevent a rebuild")
 }

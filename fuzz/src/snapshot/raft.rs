@@ -3,9 +3,9 @@
 use std::io::{self, Cursor, Read as _, Write};
 use std::sync::mpsc::{Sender, channel};
 
-use engram_node::consensus::runtime::{SnapshotMeta, StoredMembership};
-use engram_node::consensus::{FrameReader, FrameWriter};
-use engram_node::seams::FileWriter;
+use engram_cluster::consensus::runtime::{SnapshotMeta, StoredMembership};
+use engram_cluster::consensus::{FrameReader, FrameWriter};
+use engram_cluster::seams::FileWriter;
 
 use crate::samples;
 

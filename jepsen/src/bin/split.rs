@@ -7,11 +7,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksOptions;
 use engram_jepsen::binary;
 use engram_jepsen::links::Streams;
 use engram_jepsen::split::{Outcome, Round, SplitError, Splittable};
-use engram_node::seams::{Seams, os};
 
 #[derive(Parser)]
 struct Arguments {

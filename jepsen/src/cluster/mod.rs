@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use engram_client::{Client, ClientBuilder};
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 use rustix::process::Signal;
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus};
 
 use anyhow::{Context as _, Result};
-use engram_node::harness::processes::Addresses;
+use engram_demo::harness::processes::Addresses;
 use rustix::process::Signal;
 
 use crate::process;

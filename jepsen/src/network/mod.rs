@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Result;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 
 pub use self::namespaces::Isolation;
 use self::namespaces::Namespaces;

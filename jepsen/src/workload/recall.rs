@@ -110,12 +110,11 @@ async fn operate(mut client: Client<'_>, next: &Cell<u64>, added: &RefCell<Vec<u
 }
 
 async fn add(client: &Client<'_>, element: u64) -> bool {
-    let value = Some(v1::property_value::Value::Number(element as f64));
     let space = client.space();
     let add = space.remember(v1::Memory {
         embedding: embedding(element),
         labels: vec![(element % CLASSES).to_string()],
-        properties: [("n".to_owned(), v1::PropertyValue { value })].into(),
+        properties: [("n".to_owned(), json!(element as f64).into())].into(),
         ..memory(element.to_string(), String::new())
     });
     let answer = client.call("add", json!(element), add, |_| json!(element));

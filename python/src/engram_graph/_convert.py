@@ -192,7 +192,7 @@ def put_memory(target: pb.Memory, memory: Memory) -> None:
     if memory.labels:
         target.labels.extend(texts(memory.labels))
     if memory.properties:
-        put_values(target.values, memory.properties)
+        put_values(target.properties, memory.properties)
     if memory.embedding is not None:
         put_vector(target, "embedding", memory.embedding)
         target.embedding_model = memory.embedding_model
@@ -205,19 +205,10 @@ def put_memory(target: pb.Memory, memory: Memory) -> None:
 def memory_of(source: pb.Memory) -> Memory:
     # This runs for each hit of each query, so the common kinds are tried first.
     properties: dict[str, Any] = {}
-    exact, simple = source.values, source.properties
-    for key in exact:
-        properties[key] = exact[key].integer or _value_of(exact[key])
-    for key in simple:
-        if key in properties:
-            continue
-        value = simple[key]
-        if text := value.text:
-            properties[key] = text
-        elif (kind := value.WhichOneof("value")) == "list":
-            properties[key] = value.list.items[:]
-        else:
-            properties[key] = kind and getattr(value, kind)
+    given = source.properties
+    for key in given:
+        value = given[key]
+        properties[key] = value.text or value.integer or _value_of(value)
     expires = source.expires_at_millis
     return Memory(
         source.id,

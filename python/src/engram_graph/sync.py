@@ -197,7 +197,6 @@ class Space:
 
     remember_many = _blocking(AsyncSpace.remember_many)
     associate_many = _blocking(AsyncSpace.associate_many)
-    bulk_load = _blocking(AsyncSpace.bulk_load)
     export = _iterating(AsyncSpace.export)
 
     cursor = _blocking(AsyncSpace.cursor)

@@ -363,8 +363,8 @@ fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
     let (worlds, seed) = match engram_simulation::commits::aimed_seed(name, seed) {
         Some(aimed) => (vec![Where::Commits], aimed),
         None => {
-            let worlds = small.into_iter().chain(own.map(Where::Scenario));
-            (worlds.chain([Where::Cluster]).collect(), seed)
+            let cluster = own.map_or(Where::Cluster, Where::Scenario);
+            (small.into_iter().chain([cluster]).collect(), seed)
         }
     };
     for world in worlds {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engram_backup::{Chunks as _, Pull, PullError};
+use engram_backup::{BackupError, Chunks as _, Pull};
 use engram_client::{Client, Error, Query, SpaceClient, plain_json, types as v1};
 use engram_cluster::routing::CHUNK_RECORDS_MAX;
 use engram_cluster::seams::Seams;
@@ -10,7 +10,8 @@ use engram_cluster::seams::time::timestamp;
 use engram_core::command::Op as LogOp;
 use engram_core::limits::HASH_SLOTS;
 use engram_core::scope::split_id;
-use engram_core::types::{HashSlot, PropertyValue};
+use engram_core::types::HashSlot;
+use engram_core::value::PropertiesRef;
 use engram_proto::convert::decode_chunk;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -57,14 +58,14 @@ pub fn slot_of(cell: Cell) -> HashSlot {
     HashSlot(u16::from(cell % 2) * (HASH_SLOTS - 1))
 }
 
-fn number(value: i64) -> v1::PropertyValue {
-    (&PropertyValue::Number(value as f64)).into()
+fn number(value: i64) -> v1::Value {
+    serde_json::Value::from(value as f64).into()
 }
 
 /// Anything but a number becomes one that nobody writes.
-fn value_of(property: Option<&v1::PropertyValue>) -> i64 {
-    match property.and_then(|it| it.value.as_ref()) {
-        Some(v1::property_value::Value::Number(value)) => *value as i64,
+fn value_of(property: Option<&v1::Value>) -> i64 {
+    match property.and_then(|it| it.kind.as_ref()) {
+        Some(v1::value::Kind::Float(value)) => *value as i64,
         _ => i64::MAX,
     }
 }
@@ -283,7 +284,7 @@ impl Caller {
                 return space.remember(memory).await.map(|_| Answer::new());
             }
             Op::Alias(cell) => {
-                let id = v1::PropertyValue::from(&PropertyValue::Text(self.id(cell)));
+                let id = v1::Value::from(serde_json::Value::from(self.id(cell)));
                 let memory = v1::Memory {
                     id: self.id(cell + 5),
                     properties: [("_id".to_owned(), id)].into(),
@@ -382,7 +383,7 @@ impl Caller {
         let partitions = Vec::from_iter(partitions.iter().map(|it| (it.id, Vec::new())));
         let entries = match pull.space((SPACE, None), partitions, 2).await {
             Ok(entries) => entries,
-            Err(PullError::Client(error)) => return Err(error),
+            Err(BackupError::Client(error)) => return Err(error),
             Err(error) => panic!("a backup: {error}"),
         };
         let (mut values, mut edges) = (Answer::new(), 0);
@@ -391,7 +392,8 @@ impl Caller {
             for op in decode_chunk(&bytes, CHUNK_RECORDS_MAX).expect("a valid chunk") {
                 match op {
                     LogOp::RestoreMemory(it) if it.memory.labels.contains(&self.label) => {
-                        let value = it.memory.properties.get(VALUE).map(v1::PropertyValue::from);
+                        let value = PropertiesRef::new(&it.memory.properties, &it.memory.values);
+                        let value = value.get(VALUE).map(v1::Value::from);
                         values.push(value_of(value.as_ref()));
                     }
                     LogOp::RestoreEdge(it) if it.relation.as_str().starts_with(&self.label) => {

@@ -325,7 +325,10 @@ impl Cluster {
         };
         let mut actor = [0; 16];
         actor[..8].copy_from_slice(&at.0.to_be_bytes());
-        match place.partition.accept_local(ActorId(actor), &[change]) {
+        match place
+            .partition
+            .accept_local(ActorId(actor), &[change], || true)
+        {
             Ok(deltas) => {
                 self.change_bytes += deltas.iter().map(delta_bytes).sum::<usize>() as u64;
                 let partition = id;

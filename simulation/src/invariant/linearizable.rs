@@ -262,7 +262,7 @@ impl Register<'_> {
             wrong(format!("version {newer} was missed at position {position}"));
         }
         let forgotten = self.forgets.iter().find(|forget| {
-            let Some(end) = upper(forget) else {
+            let Some(end) = self.upper(forget) else {
                 return false;
             };
             let lower = self.known_before(forget.invoked);
@@ -286,7 +286,7 @@ impl Register<'_> {
         let may_be_gone = self.forgets.iter().any(|forget| {
             forget.may_have_happened()
                 && !read.is_before(forget)
-                && upper(forget).is_none_or(|end| end > *version)
+                && self.upper(forget).is_none_or(|end| end > *version)
         });
         if !may_be_gone {
             findings.report_at(
@@ -311,13 +311,16 @@ impl Register<'_> {
             });
         versions.max().unwrap_or(0)
     }
-}
 
-/// The sequence up to which an acknowledged forgetting had happened for sure.
-fn upper(forget: &Record) -> Option<u64> {
-    forget
-        .positions()
-        .and_then(|all| all.values().next().copied())
+    /// The sequence up to which an acknowledged forgetting had happened for sure. Its answer also names the partitions
+    /// from which it removed associations, so the memory's own is the one that its other calls have named alone.
+    fn upper(&self, forget: &Record) -> Option<u64> {
+        let all = forget.positions()?;
+        let others = (self.writes.iter().chain(&self.reads)).filter_map(|it| it.positions());
+        let own = others.chain([all]).filter(|it| it.len() == 1);
+        let ends = own.flat_map(|it| it.keys()).filter_map(|it| all.get(it));
+        ends.max().copied()
+    }
 }
 
 // ---- for the independent checker ------------------------------------------------------------

@@ -8,7 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use engram_server::embedding::{Embedders as _, Format, Hashed, Purpose};
+use engram_api::embedding::Embedders as _;
+use engram_api::embedding::Format;
+use engram_api::embedding::Purpose;
+use engram_server::embedding::Hashed;
 use futures::FutureExt as _;
 
 use super::{Ended, Findings};

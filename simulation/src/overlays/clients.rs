@@ -285,7 +285,7 @@ impl World {
         };
         let node = &self.nodes[&number];
         let held = node.partition.adoptable(usize::MAX, usize::MAX);
-        let Ok(deltas) = node.partition.accept_local(node.actor, &[change]) else {
+        let Ok(deltas) = node.partition.accept_local(node.actor, &[change], || true) else {
             return;
         };
         self.report.local_changes += 1;

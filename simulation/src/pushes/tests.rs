@@ -40,7 +40,7 @@ fn planted_bugs_are_found() {
     let names = [
         "rank-without-its-partition",
         "spread-bound-of-one-hop",
-        "spread-push-doubled",
+        "spread-frame-doubled",
     ];
     crate::hunt::each_is_found(&names, 20, broken);
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::spread::{
-    self, Control, Directions, Finished, ONE, ParticipantPlan, PartitionPlan, Push,
-    PushCoordinator, PushReport, Pusher, QueryId, Seed, SpreadMode, SpreadParameters, SpreadPlan,
+    self, Alone, Content, Coordinator, Delivery, Finished, Message, ONE, Pace, Participant,
+    PartitionPlan, QueryId, Seed, SpreadMode, SpreadParameters, SpreadPlan,
 };
 use engram_core::types::{MemoryHash, NodeId, PartitionId, SlotRange};
 use rand::rngs::StdRng;
@@ -16,14 +16,6 @@ use super::graph::Graph;
 const COORDINATOR: NodeId = NodeId(99);
 /// Bound on what happens in one spread.
 const STEPS_MAX: usize = 20_000;
-/// Pushes of one turn of a participant.
-const PUSHES: usize = 4;
-
-enum Message {
-    Push(Push),
-    Control(Control),
-    Report(PushReport),
-}
 
 /// How bad the network is in one spread.
 struct Weather {
@@ -36,9 +28,11 @@ struct Weather {
 struct World<'a> {
     rng: StdRng,
     weather: Weather,
-    coordinator: PushCoordinator,
-    nodes: BTreeMap<NodeId, Pusher<&'a Graph>>,
-    network: Vec<(NodeId, NodeId, Message)>,
+    coordinator: Coordinator,
+    nodes: BTreeMap<NodeId, Participant<&'a Graph>>,
+    /// The nodes that have begun, or have received something, since their last step.
+    busy: BTreeSet<NodeId>,
+    network: Vec<(NodeId, Message)>,
     report: &'a mut Report,
 }
 
@@ -55,13 +49,12 @@ pub fn spread(seed: u64, number: u64, report: &mut Report) {
         limit: usize::MAX,
         ..SpreadParameters::default()
     };
-    let participants = layout(rng.random_range(2..=4));
+    let partitions = layout(rng.random_range(2..=4));
     let plan = SpreadPlan {
         query: QueryId([7; 16]),
         attempt: 1,
         coordinator: COORDINATOR,
-        participants,
-        unreachable: Vec::new(),
+        partitions,
         mode: SpreadMode::Async { cut_off: 0 },
         parameters: parameters.clone(),
         filter: String::new(),
@@ -76,16 +69,14 @@ pub fn spread(seed: u64, number: u64, report: &mut Report) {
 }
 
 /// A partition for each node.
-fn layout(nodes: u32) -> Vec<ParticipantPlan> {
+fn layout(nodes: u32) -> Vec<PartitionPlan> {
     let slots = SlotRange::split_evenly(nodes).into_iter();
-    let participants = (1..).zip(slots).map(|(number, slots)| ParticipantPlan {
-        node: NodeId(number),
-        partitions: vec![PartitionPlan {
-            partition: PartitionId(number),
-            slots,
-        }],
+    let partitions = (1..).zip(slots).map(|(number, slots)| PartitionPlan {
+        partition: PartitionId(number),
+        slots,
+        node: Some(NodeId(number)),
     });
-    participants.collect()
+    partitions.collect()
 }
 
 fn seed_of(graph: &Graph, (memory, amount): (MemoryHash, u64)) -> Seed {
@@ -98,7 +89,7 @@ fn seed_of(graph: &Graph, (memory, amount): (MemoryHash, u64)) -> Seed {
 
 impl<'a> World<'a> {
     fn new(graph: &'a Graph, plan: SpreadPlan, rng: &mut StdRng, report: &'a mut Report) -> Self {
-        let ids: Vec<NodeId> = plan.participants.iter().map(|one| one.node).collect();
+        let ids: Vec<NodeId> = plan.partitions.iter().filter_map(|one| one.node).collect();
         let mut any = || ids[rng.random_range(0..ids.len())];
         let (from, to) = (any(), any());
         let weather = Weather {
@@ -106,20 +97,18 @@ impl<'a> World<'a> {
             doubles: [0.0, 0.2][rng.random_range(0..2)],
             death: [0.0, 0.0, 0.05][rng.random_range(0..3)],
         };
-        let coordinator = PushCoordinator::new(plan);
+        let coordinator = Coordinator::new(plan);
         let coordinator = coordinator.unwrap_or_else(|error| panic!("a sound plan: {error}"));
         let starts = coordinator.starts().into_iter();
         let nodes = starts.map(|(node, start)| {
-            let own = start.participants.iter().find(|plan| plan.node == node);
-            let partitions = own.into_iter().flat_map(|plan| &plan.partitions);
-            let partitions = partitions.map(|plan| (plan.partition, graph)).collect();
-            let pusher = Pusher::new(start, node, partitions);
-            let mut pusher = pusher.unwrap_or_else(|error| panic!("a sound start: {error}"));
-            pusher.begin();
-            (node, pusher)
+            let part = Participant::new(start, node, Delivery::Direct);
+            let mut part = part.unwrap_or_else(|error| panic!("a sound start: {error}"));
+            (part.lacking().into_keys()).for_each(|place| part.open(place, graph));
+            (node, part)
         });
         Self {
             nodes: nodes.collect(),
+            busy: ids.into_iter().collect(),
             rng: StdRng::from_rng(rng),
             weather,
             coordinator,
@@ -131,83 +120,54 @@ impl<'a> World<'a> {
     /// Until there is an answer; `None` when there never is.
     fn run(mut self) -> Option<Finished> {
         for _ in 0..STEPS_MAX {
-            let busy = self.nodes.iter().filter(|(_, node)| node.has_work());
-            let busy: Vec<NodeId> = busy.map(|(node, _)| *node).collect();
-            let directions = if self.rng.random_bool(self.weather.death) {
+            let busy = Vec::from_iter(self.busy.iter().copied());
+            if self.rng.random_bool(self.weather.death) {
                 self.kill();
-                None
             } else if !busy.is_empty() && (self.network.is_empty() || self.rng.random_bool(0.3)) {
                 let node = busy[self.rng.random_range(0..busy.len())];
                 self.work(node);
-                None
-            } else if !self.network.is_empty() {
-                self.deliver()
-            } else {
+            } else if self.network.is_empty() {
                 // What a deadline does.
                 self.report.given_up += 1;
-                Some(self.coordinator.give_up())
-            };
-            let Directions { controls, finished } = directions.unwrap_or_default();
-            if finished.is_some() {
-                return finished;
+                return self.coordinator.finish().ok();
+            } else if let Some(finished) = self.deliver() {
+                return Some(finished);
             }
-            let controls = controls.into_iter();
-            let controls = controls.map(|(node, it)| (COORDINATOR, node, Message::Control(it)));
-            self.network.extend(controls);
         }
         None
     }
 
     fn work(&mut self, id: NodeId) {
-        let Some(node) = self.nodes.get_mut(&id) else {
-            return;
-        };
-        let step = node.work(PUSHES);
-        let step = step.unwrap_or_else(|error| panic!("a graph in memory: {error}"));
-        let pushes = step.pushes.into_iter();
-        let pushes = pushes.map(|(to, push)| (id, to, Message::Push(push)));
-        self.network.extend(pushes);
-        let report = step.report.map(Message::Report);
-        self.network
-            .extend(report.map(|report| (id, COORDINATOR, report)));
+        self.busy.remove(&id);
+        if let Some(node) = self.nodes.get_mut(&id) {
+            let step = node.advance(Pace::Whole, &Alone);
+            let step = step.unwrap_or_else(|error| panic!("a graph in memory: {error}"));
+            self.network.extend(step.messages);
+        }
     }
 
-    fn deliver(&mut self) -> Option<Directions> {
+    fn deliver(&mut self) -> Option<Finished> {
         let chosen = self.rng.random_range(0..self.network.len());
-        let (from, to, message) = self.network.swap_remove(chosen);
-        let times = match self.rng.random_bool(self.weather.doubles) {
-            _ if self.weather.cut == Some((from, to)) => 0,
-            true => 2,
-            false => 1,
-        };
-        match times {
-            0 => self.report.lost += 1,
-            _ => self.report.delivered += 1,
+        let (to, message) = self.network.swap_remove(chosen);
+        if self.weather.cut == Some((message.source, to)) {
+            self.report.lost += 1;
+            return None;
         }
-        self.report.doubled += times / 2;
-        let mut directions = None;
-        for _ in 0..times {
-            match &message {
-                Message::Report(report) => {
-                    let heard = self.coordinator.on_report(report.clone());
-                    let heard = heard.unwrap_or_else(|error| panic!("a participant: {error}"));
-                    // What a repetition says adds nothing.
-                    directions = directions.or(Some(heard));
-                }
-                Message::Push(push) => {
-                    if let Some(node) = self.nodes.get_mut(&to) {
-                        let seen = node.on_push(push);
-                        let _seen = seen.unwrap_or_else(|error| panic!("a sound push: {error}"));
-                    }
-                }
-                Message::Control(control) => {
-                    if let Some(node) = self.nodes.get_mut(&to) {
-                        let _seen = node.on_control(control);
-                    }
-                }
-            }
+        self.report.delivered += 1;
+        if self.rng.random_bool(self.weather.doubles) {
+            self.report.doubled += 1;
+            self.network.push((to, message.clone()));
         }
-        directions
+        if let Content::Report(report) = message.content {
+            let heard = self.coordinator.on_report(message.source, *report);
+            return heard.unwrap_or_else(|error| panic!("a participant: {error}"));
+        }
+        if let Some(node) = self.nodes.get_mut(&to) {
+            let taken = node.receive(message);
+            taken.unwrap_or_else(|error| panic!("a sound frame: {error}"));
+            self.busy.insert(to);
+        }
+        None
     }
 
     /// A node stops; what it has sent may arrive.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{
-    Associate, Dissociate, Expected, Forget, Op, OutEdge, PartitionCommand, Remember, Write,
+    Associate, Dissociate, Expected, Forget, InternalCommand, Op, OutEdge, PartitionCommand,
+    Remember, Write,
 };
-use engram_core::history::HistoryCommand;
 use engram_core::text::MemoryText;
 use engram_core::types::{
     ClientId, EdgeContext, Embedding, Hlc, IndexCodes, MarkId, MemoryId, Metric, Relation,
@@ -126,13 +126,13 @@ pub fn command(rng: &mut StdRng, seen: Sequence) -> PartitionCommand {
             IndexCodes::Int8OnDisk,
             IndexCodes::Int4,
         ];
-        let command = HistoryCommand::SetCodes {
+        let command = InternalCommand::SetCodes {
             codes: codes[rng.random_range(0..codes.len())],
             // Now and then from a leader whose map is behind.
             map_index: seen.0.saturating_sub(rng.random_range(0..100)),
         };
         let stamp = Hlc::from_millis(1_700_000_000_000 + seen.0);
-        return PartitionCommand::History { stamp, command };
+        return PartitionCommand::Internal { stamp, command };
     }
     let client = ClientId([rng.random_range(1..4); 16]);
     let retried = rng.random_bool(0.05);

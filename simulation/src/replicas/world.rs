@@ -198,8 +198,14 @@ impl Replica {
         self.files = MemoryFiles::default();
         let mut source = snapshot;
         let batch = Batch::new();
-        self.partition = Partition::install_with(shared, PARTITION, &mut source, batch, options())
-            .unwrap_or_else(|error| panic!("install: {error}"));
+        self.partition = Partition::install_among(
+            shared,
+            PARTITION,
+            &mut source,
+            batch,
+            (options(), &|_| None),
+        )
+        .unwrap_or_else(|error| panic!("install: {error}"));
         self.next = (self.partition.sequence().0 - 1) as usize;
     }
 }
@@ -268,7 +274,7 @@ impl World {
             let applied = partition.apply(command, bytes, Batch::new());
             applied.map(|applied| vec![applied])
         } else {
-            partition.apply_run(&run, Batch::new())
+            partition.apply_run(&run, Batch::new(), &engram_core::index::Alone)
         };
         let applied = applied.unwrap_or_else(|error| panic!("apply: {error}"));
         replica.next += run.len();

@@ -62,11 +62,7 @@ async fn add_items(space: SpaceClient, numbers: std::ops::Range<usize>) -> Resul
     let item = |n: usize| v1::Memory {
         id: format!("i{n}"),
         labels: vec!["Item".into()],
-        properties: [(
-            "n".to_owned(),
-            (&engram_core::types::PropertyValue::Number(n as f64)).into(),
-        )]
-        .into(),
+        properties: [("n".to_owned(), serde_json::Value::from(n as f64).into())].into(),
         ..Default::default()
     };
     let edge = |(n, step): (usize, usize)| v1::EdgeWrite {

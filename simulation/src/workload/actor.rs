@@ -705,8 +705,8 @@ impl Actor {
         };
         let call = Box::pin(send_load(through.space(space), load));
         let answer = self.ask(space, op, call, |mut done| {
-            done.partitions.sort_by_key(|one| one.partition);
-            let filled = done.partitions.iter().map(|one| one.failure.is_empty());
+            done.sort_by_key(|one| one.id);
+            let filled = done.iter().map(|one| one.failure.is_empty());
             (Answer::BulkLoaded(filled.collect()), None)
         });
         match answer.await {
@@ -748,7 +748,7 @@ impl Actor {
     }
 }
 
-async fn send_load(to: SpaceClient, load: &Rows) -> Result<v1::BulkLoadProgress, Error> {
+async fn send_load(to: SpaceClient, load: &Rows) -> Result<Vec<v1::LoadPartition>, Error> {
     let memory = |(id, value): &(String, String)| trappings::memory(id, value, Vec::new());
     // Some evidence comes in two halves.
     let edge = |seen: &EdgeSeen| {
@@ -762,12 +762,9 @@ async fn send_load(to: SpaceClient, load: &Rows) -> Result<v1::BulkLoadProgress,
         };
         std::iter::repeat_n(observed, times)
     };
-    // Half of the loads stand in for an import. Any call may be a repetition, since two can run at once.
+    // Half of the loads pack their edges. Any call may be a repetition, since two can run at once.
     let is_plain = load.id[0].is_multiple_of(2);
-    let mut loading = match is_plain {
-        true => to.bulk_load(load.id).await?,
-        false => to.direct_import(load.id, 1).await?,
-    };
+    let mut loading = super::load::held(&to, load.id, true).await?;
     // In several parts, and edges before the memories that they join.
     for edges in load.edges.chunks(PART_ROWS) {
         let properties = edges
@@ -777,14 +774,18 @@ async fn send_load(to: SpaceClient, load: &Rows) -> Result<v1::BulkLoadProgress,
         let edges = edges.iter().flat_map(edge).collect();
         match is_plain {
             true => loading.send(Vec::new(), edges).await?,
-            false => loading.send_with(Vec::new(), edges, &properties).await?,
-        }
+            false => {
+                loading
+                    .send_records(super::load::packed_edges(edges, &properties))
+                    .await?
+            }
+        };
     }
     for memories in load.memories.chunks(PART_ROWS) {
         let memories = memories.iter().map(memory).collect();
         loading.send(memories, Vec::new()).await?;
     }
-    loading.finish(|_| ()).await
+    loading.commit(|_| ()).await
 }
 
 /// What to remember.

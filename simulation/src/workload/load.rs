@@ -5,7 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::types as v1;
+use engram_client::{Error, ErrorKind, Importer, Outcome, Records, SpaceClient, types as v1};
+use engram_core::rows::{EdgeRow, PackedProperties, PackedRow};
 use engram_core::types::{Value, Values};
 use rand::RngExt as _;
 
@@ -17,6 +18,8 @@ use crate::plan::SpacePlan;
 const LIFE: u32 = 5;
 /// Attempts at one load.
 const ATTEMPTS: u32 = 6;
+/// A node that holds batches reports every second.
+const SILENCE_LIMIT: Duration = Duration::from_secs(10);
 /// Share of the spaces that somebody writes to before they are loaded, of those that are loaded twice at
 /// the same time, and of those that are dropped.
 const WRITTEN_FIRST: f64 = 0.2;
@@ -153,4 +156,45 @@ fn rows(actor: &mut Actor) -> Rows {
         memories: values,
         edges,
     }
+}
+
+/// An importer whose batches the node holds. It is a refusal if they would take the log.
+pub async fn held(space: &SpaceClient, id: [u8; 16], repeated: bool) -> Result<Importer, Error> {
+    let offer = v1::LoadOffer {
+        id: id.to_vec().into(),
+        records: 0,
+        repeated,
+    };
+    let mut importer = space.importer().stall_limit(SILENCE_LIMIT);
+    match Box::pin(importer.offer(offer)).await? {
+        Some(_) => Ok(importer),
+        None => Err(Error {
+            kind: ErrorKind::Unavailable,
+            code: "LOAD_DECLINED".into(),
+            message: "the batches would take the log".into(),
+            outcome: Outcome::NotApplied,
+            retryable: false,
+            hint: String::new(),
+            leader_hint: None,
+        }),
+    }
+}
+
+/// Rows for a direct import. `properties` has one entry for each edge.
+pub fn packed_edges(edges: Vec<v1::ImportEdge>, properties: &[Values]) -> Records {
+    let mut rows = Vec::new();
+    for (position, edge) in edges.into_iter().enumerate() {
+        let packed = properties.get(position).map(PackedProperties::pack);
+        let row = EdgeRow {
+            from: &edge.from,
+            to: &edge.to,
+            relation: &edge.relation,
+            weight: edge.weight,
+            confidence: edge.confidence,
+            replaces: false,
+            properties: PackedProperties(packed.as_deref().unwrap_or_default()),
+        };
+        PackedRow::Edge(row).pack(&mut rows);
+    }
+    Records::Rows(rows.into())
 }

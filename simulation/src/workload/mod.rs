@@ -13,7 +13,7 @@ mod counter;
 mod edges;
 mod edits;
 mod history;
-mod load;
+pub(crate) mod load;
 mod prepare;
 mod recall;
 mod register;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use engram_client::types as v1;
-use engram_client::types::property_value::Value;
+use serde_json::json;
 
 /// In the value of an updated memory, precedes the number that it keeps from the value before.
 const KEEPS: &str = " keeps ";
@@ -23,8 +23,8 @@ pub fn updated_value(fresh: &str, before: &str) -> String {
 /// Names only what differs between [`memory`] of an updated value and of the value before.
 pub fn update(id: &str, value: &str) -> v1::UpdateRequest {
     let whole = memory(id, value, Vec::new());
-    let mut set_properties = whole.values;
-    set_properties.insert("text".to_owned(), serde_json::Value::from(value).into());
+    let mut set_properties = whole.properties;
+    set_properties.remove("number");
     v1::UpdateRequest {
         id: whole.id,
         content: Some(whole.content),
@@ -38,24 +38,23 @@ pub fn update(id: &str, value: &str) -> v1::UpdateRequest {
 /// A memory as all workloads write it.
 pub fn memory(id: &str, value: &str, embedding: Vec<f32>) -> v1::Memory {
     let bytes = number_of(value);
-    // Release 0.1 cannot store this, so only updates write it.
+    // Only updates write it.
     let nested = value.contains(KEEPS).then(|| {
-        let nested =
-            serde_json::json!({ "of": [value, null], "exact": u64::MAX - u64::from(bytes) });
+        let nested = json!({ "of": [value, null], "exact": u64::MAX - u64::from(bytes) });
         ("nested".to_owned(), v1::Value::from(nested))
     });
-    let property = |value| v1::PropertyValue { value: Some(value) };
     v1::Memory {
         id: id.to_owned(),
         content: value.to_owned(),
         embedding,
         labels: vec![format!("label of {value}")],
         properties: [
-            ("text".to_owned(), property(Value::Text(value.to_owned()))),
-            ("number".to_owned(), property(Value::Number(bytes.into()))),
+            ("text".to_owned(), json!(value).into()),
+            ("number".to_owned(), json!(f64::from(bytes)).into()),
         ]
-        .into(),
-        values: nested.into_iter().collect(),
+        .into_iter()
+        .chain(nested)
+        .collect(),
         // 1, 1/2 or 1/4.
         confidence: Some(1.0 / f64::from(1 << (bytes % 3))),
         ..Default::default()
@@ -67,15 +66,13 @@ pub fn value_of(found: &v1::Memory) -> String {
     let whole = memory(&found.id, &found.content, Vec::new());
     let same = found.labels == whole.labels
         && found.properties == whole.properties
-        && found.values == whole.values
         && found.confidence == whole.confidence;
     if same {
         return found.content.clone();
     }
     let properties: BTreeMap<_, _> = found.properties.iter().collect();
-    let values: BTreeMap<_, _> = found.values.iter().collect();
     format!(
-        "{} with labels {:?}, properties {properties:?}, values {values:?} and confidence {:?}",
+        "{} with labels {:?}, properties {properties:?} and confidence {:?}",
         found.content, found.labels, found.confidence
     )
 }

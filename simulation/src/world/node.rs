@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
 use std::time::Duration;
 
+use engram_api::tokens::{self, Role};
 use engram_cluster::config::{
     BackupCuts, Config, Limits, LogFormat, LogMarks, RaftOptions, VerificationConfig,
 };
@@ -17,7 +18,6 @@ use engram_cluster::control::ClusterMap;
 use engram_cluster::replica::INDEX_TAIL_MAX_DEFAULT;
 use engram_cluster::seams::Seams;
 use engram_server::embedding::Hashed;
-use engram_server::security::{Role, tokens};
 use engram_server::server::{self, Server};
 use parking_lot::Mutex;
 
@@ -144,6 +144,8 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         memory: Default::default(),
         limits: Limits::default(),
         connections: engram_cluster::config::ConnectionLimits::default(),
+        bolt: None,
+        load_csv_from: Vec::new(),
         verification: around.verification,
         telemetry: Default::default(),
         audit: Default::default(),

@@ -17,6 +17,7 @@ pub enum Task {
     Commit,
     Resolve,
     Recovery,
+    SharedIds,
 }
 
 /// The stalled kinds of one node, each with the tasks that are due. It outlasts the node's processes.
@@ -29,6 +30,7 @@ impl Stalls {
             "transaction-commit" => Task::Commit,
             "transaction-resolve" => Task::Resolve,
             "transaction-recovery" => Task::Recovery,
+            "shared-ids" => Task::SharedIds,
             _ => return future,
         };
         let stalls = self.clone();

@@ -1,9 +1,10 @@
-//! Copies of a space in a situation that drawn faults seldom produce: a long pause.
+//! Copies of a space in situations that drawn faults seldom produce: a long pause, and an upgrade at a bad time.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use engram_client::{ExportStream, types as v1};
+use engram_core::partition::Partition;
 use parking_lot::Mutex;
 
 use super::World;
@@ -125,5 +126,51 @@ fn a_paused_export_keeps_its_moment_until_a_purge_waits() {
         });
         world.pass(PAUSE);
         assert!(!world.result_of(finish(second)));
+    });
+}
+
+#[test]
+fn a_split_that_spans_the_upgrade_gives_each_child_the_schema() {
+    on_own_thread(SEED, || {
+        let mut world = calm_world(1, &[]);
+        world.start().expect("it starts");
+        world.pass(Duration::from_secs(3));
+        let client = world.pinned_client(0, Host(0), LIMIT);
+        world.spawn_client(0, async move {
+            let request = v1::CreateSpaceRequest {
+                name: "s".into(),
+                partitions: 1,
+                replicas: 1,
+                ..Default::default()
+            };
+            client.create_space(request).await.expect("created");
+            let space = client.space("s");
+            let index = space.query("CREATE INDEX FOR (n:Note) ON (n.topic)");
+            Box::pin(index).await.expect("declared");
+            for number in 0..LARGE_MEMORIES {
+                let large = memory(&format!("m{number}"), 1 << 20);
+                space.remember(large).await.expect("stored");
+            }
+            let request = v1::SplitSpaceRequest {
+                name: "s".into(),
+                partitions: 2,
+                ..Default::default()
+            };
+            client.split_space(request).await.expect("begun");
+        });
+        let count = |world: &World, test: fn(&Partition) -> bool| {
+            let replicas = world.open_replicas();
+            replicas.iter().filter(|it| test(it)).count()
+        };
+        let has_begun = |it: &World| count(it, |it| it.split_state().pages > 0) > 0;
+        world.wait("the copy", has_begun).expect("it begins");
+        world.upgrade(Host(0), Duration::ZERO);
+        let is_split = |it: &World| {
+            let map = it.newest_map();
+            map.is_some_and(|map| map.space("s").is_some_and(|it| it.partitions.len() == 2))
+        };
+        world.wait("the split", is_split).expect("it ends");
+        assert_eq!(count(&world, |it| !it.has_space_schema()), 0);
+        assert!(count(&world, |it| it.split_state().attempt > 1) > 0);
     });
 }

@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::aws::{self, RegionHint, SettingsError};
-use super::manifest::{BackupId, ChunkHash, Manifest};
+use super::manifest::{BackupId, ChunkHash};
 use super::owner::Owner;
 use super::segments::{self, SEGMENT_BYTES_MAX, SEGMENTS, segment_id};
 use super::{
@@ -495,14 +495,6 @@ impl Repository for Bucket {
 
     fn chunks(&self) -> Result<Vec<ChunkHash>, RepositoryError> {
         self.with_chunks(|there| there.keys().copied().collect())
-    }
-
-    fn put_manifest(&self, manifest: &Manifest) -> Result<(), RepositoryError> {
-        self.put_manifest_bytes(&manifest.id, &manifest.encode())
-    }
-
-    fn manifest(&self, id: &BackupId) -> Result<Manifest, RepositoryError> {
-        super::decode_manifest(id, &self.manifest_bytes(id)?)
     }
 
     fn put_manifest_bytes(&self, id: &BackupId, bytes: &[u8]) -> Result<(), RepositoryError> {

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use engram_platform::confined::{Folder, is_link};
 use engram_platform::files::{create_private, hard_links};
 
-use super::manifest::{BackupId, ChunkHash, Manifest};
+use super::manifest::{BackupId, ChunkHash};
 use super::segments::{self, SEGMENT_BYTES_MAX, SEGMENTS, segment_id};
 use super::{
     BACKUPS, CHUNK_FILE_BYTES_MAX, CHUNKS, Chunks, Lock, MANIFEST_BYTES_MAX, MARKER, MARKER_TEXT,
@@ -306,14 +306,6 @@ impl Repository for Directory {
             found.extend(names.iter().filter_map(|name| ChunkHash::parse(name)));
         }
         Ok(found)
-    }
-
-    fn put_manifest(&self, manifest: &Manifest) -> Result<(), RepositoryError> {
-        self.put_manifest_bytes(&manifest.id, &manifest.encode())
-    }
-
-    fn manifest(&self, id: &BackupId) -> Result<Manifest, RepositoryError> {
-        super::decode_manifest(id, &self.manifest_bytes(id)?)
     }
 
     fn put_manifest_bytes(&self, id: &BackupId, bytes: &[u8]) -> Result<(), RepositoryError> {

@@ -10,7 +10,6 @@ use super::{ChunkEntry, ManifestError, PartitionEntry, SpaceEntry};
 /// The state at a tag or at a fork.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct PointEntry {
     /// The time of the point, in milliseconds since the Unix epoch.
     pub millis: u64,
@@ -20,7 +19,6 @@ pub struct PointEntry {
 /// A branch, which comes after its parent in the manifest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct BranchEntry {
     /// Without the name of the space.
     pub name: String,
@@ -39,7 +37,6 @@ pub struct BranchEntry {
 /// What the next merge between a branch and its parent needs to know of the earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct MergesEntry {
     /// `None`: there were none.
     pub base: Option<MergeBaseEntry>,
@@ -48,7 +45,6 @@ pub struct MergesEntry {
 /// The latest state that a branch and its parent have both seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct MergeBaseEntry {
     pub state: PointEntry,
     /// For each partition, the sequence from which the parent includes the state.
@@ -99,7 +95,6 @@ impl BranchEntry {
 
 /// Names one state of a space. A branch of `None` is the space itself.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum StateName {
     Newest { branch: Option<String> },
     Tag { branch: Option<String>, tag: String },
@@ -111,6 +106,19 @@ impl SpaceEntry {
     #[must_use]
     pub fn has_tags_or_branches(&self) -> bool {
         !(self.tags.is_empty() && self.branches.is_empty())
+    }
+
+    /// Its tags and its branches, as revisions of a space with this name.
+    #[must_use]
+    pub fn revisions(&self, name: &str) -> (Vec<String>, Vec<String>) {
+        let mut tags = Vec::from_iter(self.tags.keys().map(|tag| format!("{name}:{tag}")));
+        let mut branches = Vec::new();
+        for branch in &self.branches {
+            let line = format!("{name}@{}", branch.name);
+            tags.extend(branch.tags.keys().map(|tag| format!("{line}:{tag}")));
+            branches.push(line);
+        }
+        (tags, branches)
     }
 
     /// The partitions of one state.
@@ -131,7 +139,7 @@ impl SpaceEntry {
     }
 
     /// As [`Self::state`], to add partitions.
-    pub fn state_mut(&mut self, name: &StateName) -> Option<&mut Vec<PartitionEntry>> {
+    pub(crate) fn state_mut(&mut self, name: &StateName) -> Option<&mut Vec<PartitionEntry>> {
         let mut branches = self.branches.iter_mut();
         let mut branch_of = |name: &String| branches.find(|it| it.name == *name);
         Some(match name {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
+use std::sync::Arc;
 
 /// Recipients of one backup. Each adds up to 2 KiB to every chunk.
 pub const RECIPIENTS_MAX: usize = 64;
@@ -9,7 +10,6 @@ const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
 
 /// Why a text is not a usable key. No message shows the text, which may be a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum KeyError {
     #[error("it contains no key")]
     Empty,
@@ -26,9 +26,9 @@ pub enum KeyError {
 }
 
 /// The public keys that a backup is encrypted to.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Recipients {
-    keys: Vec<Box<dyn age::Recipient + Send + Sync>>,
+    keys: Vec<Arc<dyn age::Recipient + Send + Sync>>,
     pub(crate) names: BTreeSet<String>,
 }
 
@@ -48,10 +48,10 @@ fn key_lines(text: &str) -> Result<Vec<(usize, &str)>, KeyError> {
 }
 
 #[allow(deprecated, reason = "age-keygen makes X25519 keys by default")]
-fn recipient(text: &str) -> Option<Box<dyn age::Recipient + Send + Sync>> {
+fn recipient(text: &str) -> Option<Arc<dyn age::Recipient + Send + Sync>> {
     match text.parse::<age::x25519::Recipient>() {
-        Ok(key) => Some(Box::new(key)),
-        Err(_) => Some(Box::new(text.parse::<age::pq::Recipient>().ok()?)),
+        Ok(key) => Some(Arc::new(key)),
+        Err(_) => Some(Arc::new(text.parse::<age::pq::Recipient>().ok()?)),
     }
 }
 

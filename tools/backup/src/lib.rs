@@ -1,5 +1,6 @@
-//! Backups at rest (ADR 0010): a repository of chunks, named by what they hold, and of manifests that
-//! list them; and how they are pulled out of a cluster. The command line does it; nodes never do.
+//! Backups (ADR 0010): making, following, checking and restoring them. The command line calls this crate;
+//! nodes never do. [`create`], [`follow`], [`inspect`] and [`restore`] are those four jobs. The other modules
+//! are the repository: chunks, named by what they hold, and manifests that list them.
 //!
 //! ```text
 //! REPOSITORY/engram-backups       what this directory or bucket is
@@ -16,8 +17,14 @@
 mod aws;
 #[cfg(feature = "object-store")]
 mod bucket;
+pub mod create;
 mod directory;
+mod error;
+pub mod follow;
 mod history;
+mod host;
+pub mod inspect;
+mod inventory;
 mod keys;
 mod manifest;
 #[cfg(feature = "object-store")]
@@ -26,8 +33,9 @@ mod objects;
 mod owner;
 mod place;
 mod pull;
-#[doc(hidden)]
-pub mod segments;
+pub mod restore;
+mod segments;
+pub mod settings;
 mod stored;
 mod system;
 mod writer;
@@ -36,8 +44,11 @@ use std::any::Any;
 use std::io;
 use std::path::PathBuf;
 
-pub use directory::Directory;
-pub use history::{BranchEntry, MergeBaseEntry, MergesEntry, PointEntry, StateName};
+use directory::Directory;
+pub use error::BackupError;
+pub(crate) use history::{BranchEntry, MergeBaseEntry, MergesEntry, PointEntry, StateName};
+pub use host::{Event, Host};
+pub use inventory::Inventory;
 pub use keys::{Identities, KeyError, Recipients};
 pub use manifest::{
     BackupId, ChunkEntry, ChunkHash, DecayEntry, Manifest, ManifestError, PartitionEntry,
@@ -46,10 +57,11 @@ pub use manifest::{
 #[cfg(feature = "object-store")]
 pub use objects::{Object, Objects};
 pub use place::Place;
-pub use pull::{Brought, Known, Pull, PullError, Records};
-pub use stored::{Backup, ChunkFile, Contents, OpenError, Stored};
-pub use system::{KeyEntry, LineEntry, Omission, QuotaEntry, ScheduleEntry, SystemEntry};
-pub use writer::BackupWriter;
+pub use pull::{Known, Pull, Records};
+pub use stored::{Backup, Contents, OpenError, Stored};
+pub use system::Omission;
+pub(crate) use system::{KeyEntry, LineEntry, QuotaEntry, ScheduleEntry, SystemEntry};
+pub(crate) use writer::{BackupWriter, Brought};
 
 /// What a repository begins with: a file or an object of this name, with this text.
 const MARKER: &str = "engram-backups";
@@ -64,9 +76,9 @@ const PLACES: &str = match cfg!(feature = "object-store") {
 };
 
 /// Largest file of a chunk, in bytes: chunks are cut at 4 MiB, behind their last record.
-pub const CHUNK_FILE_BYTES_MAX: u64 = 8 << 20;
+pub(crate) const CHUNK_FILE_BYTES_MAX: u64 = 8 << 20;
 /// Largest manifest, in bytes: about a million and a half chunks.
-pub const MANIFEST_BYTES_MAX: u64 = 256 << 20;
+pub(crate) const MANIFEST_BYTES_MAX: u64 = 256 << 20;
 
 /// Where chunks are kept. Blocking.
 pub trait Chunks: Send + Sync {
@@ -126,24 +138,12 @@ pub trait Repository: Chunks {
     ///
     /// # Errors
     /// See [`RepositoryError`]; one that exists already is not replaced.
-    fn put_manifest(&self, manifest: &Manifest) -> Result<(), RepositoryError>;
-    /// # Errors
-    /// See [`RepositoryError`].
-    fn manifest(&self, id: &BackupId) -> Result<Manifest, RepositoryError>;
-    /// As [`Self::put_manifest`], for a file of any format. The default takes only the first.
+    fn put_manifest_bytes(&self, id: &BackupId, bytes: &[u8]) -> Result<(), RepositoryError>;
+    /// The file of a backup, for [`Stored`].
     ///
     /// # Errors
     /// See [`RepositoryError`].
-    fn put_manifest_bytes(&self, id: &BackupId, bytes: &[u8]) -> Result<(), RepositoryError> {
-        self.put_manifest(&decode_manifest(id, bytes)?)
-    }
-    /// The file of a backup, for [`Stored`]. [`Self::manifest`] reads only the first format.
-    ///
-    /// # Errors
-    /// See [`RepositoryError`].
-    fn manifest_bytes(&self, id: &BackupId) -> Result<Vec<u8>, RepositoryError> {
-        Ok(self.manifest(id)?.encode())
-    }
+    fn manifest_bytes(&self, id: &BackupId) -> Result<Vec<u8>, RepositoryError>;
     /// # Errors
     /// See [`RepositoryError`].
     fn remove_manifest(&self, id: &BackupId) -> Result<(), RepositoryError>;
@@ -153,32 +153,11 @@ pub trait Repository: Chunks {
     /// See [`RepositoryError`].
     fn backups(&self) -> Result<Vec<BackupId>, RepositoryError>;
     /// Durable on return, and needs no lock. One that exists already is not replaced.
-    #[doc(hidden)]
-    fn put_segment(&self, _number: u64, _bytes: &[u8]) -> Result<(), RepositoryError> {
-        let (path, source) = (segments::SEGMENTS.into(), io::ErrorKind::Unsupported.into());
-        Err(RepositoryError::Io { path, source })
-    }
-    #[doc(hidden)]
-    fn segment(&self, number: u64) -> Result<Vec<u8>, RepositoryError> {
-        let id = segments::segment_id(number);
-        Err(RepositoryError::NoBackup { id })
-    }
-    #[doc(hidden)]
-    fn remove_segment(&self, _number: u64) -> Result<(), RepositoryError> {
-        Ok(())
-    }
+    fn put_segment(&self, number: u64, bytes: &[u8]) -> Result<(), RepositoryError>;
+    fn segment(&self, number: u64) -> Result<Vec<u8>, RepositoryError>;
+    fn remove_segment(&self, number: u64) -> Result<(), RepositoryError>;
     /// Their numbers, in order.
-    #[doc(hidden)]
-    fn segments(&self) -> Result<Vec<u64>, RepositoryError> {
-        Ok(Vec::new())
-    }
-}
-
-fn decode_manifest(id: &BackupId, bytes: &[u8]) -> Result<Manifest, RepositoryError> {
-    Manifest::decode(id, bytes).map_err(|why| RepositoryError::Manifest {
-        id: id.clone(),
-        why,
-    })
+    fn segments(&self) -> Result<Vec<u64>, RepositoryError>;
 }
 
 /// Why a repository cannot be used. No message shows what a file holds.
@@ -233,11 +212,12 @@ mod tests {
         assert!(!repository.has_chunk(hash, 4).expect("another size"));
         assert_eq!(repository.chunk(hash).expect("readable"), b"one");
         assert_eq!(repository.chunks().expect("readable"), [hash]);
-        repository.put_manifest(&manifest("b")).expect("written");
-        repository.put_manifest(&manifest("a")).expect("written");
+        let put = |it: &Manifest| repository.put_manifest_bytes(&it.id, &it.encode());
+        put(&manifest("b")).expect("written");
+        put(&manifest("a")).expect("written");
         let mut other = manifest("a");
         other.finished_millis += 1;
-        let again = repository.put_manifest(&other);
+        let again = put(&other);
         assert!(matches!(again, Err(RepositoryError::BackupExists { .. })));
 
         let opened = open();
@@ -245,9 +225,12 @@ mod tests {
         let ids = opened.backups().expect("readable");
         let names: Vec<&str> = ids.iter().map(BackupId::as_str).collect();
         assert_eq!(names, ["a", "b"]);
-        assert_eq!(opened.manifest(&ids[0]).expect("whole"), manifest("a"));
+        assert_eq!(
+            opened.manifest_bytes(&ids[0]).expect("whole"),
+            manifest("a").encode()
+        );
         opened.remove_manifest(&ids[0]).expect("removed");
-        let gone = opened.manifest(&ids[0]);
+        let gone = opened.manifest_bytes(&ids[0]);
         assert!(matches!(gone, Err(RepositoryError::NoBackup { .. })));
         let gone = opened.remove_manifest(&ids[0]);
         assert!(matches!(gone, Err(RepositoryError::NoBackup { .. })));

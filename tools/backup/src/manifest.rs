@@ -62,7 +62,7 @@ pub struct Manifest {
 }
 
 /// A space: what it takes to create it again, and its partitions.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SpaceEntry {
     pub name: String,

@@ -22,7 +22,6 @@ pub struct Objects {
 }
 
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Object {
     /// The key without the prefix.
     pub name: String,

@@ -25,7 +25,7 @@ impl Owner {
     }
 
     /// True only if that is certain: a process on another machine, or a stopped one, may still continue.
-    pub fn has_exited(&self) -> bool {
+    pub(crate) fn has_exited(&self) -> bool {
         Self::current().is_some_and(|current| current.scope == self.scope)
             && process::is_gone(self.pid)
     }

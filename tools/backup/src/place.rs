@@ -48,16 +48,11 @@ impl fmt::Display for Place {
 
 #[cfg_attr(not(feature = "object-store"), expect(unused_variables))]
 impl Place {
-    /// Opens the repository that is there.
+    /// Opens the repository that is there. Requests to a bucket fail once `interrupt` is cancelled.
     ///
     /// # Errors
     /// When there is none, it is of another format, or it cannot be reached.
-    pub fn open(&self, seams: &Seams) -> Result<Arc<dyn Repository>, RepositoryError> {
-        self.open_until(seams, &CancellationToken::new())
-    }
-
-    /// As [`Self::open`]; requests to a bucket fail once `interrupt` is cancelled.
-    pub fn open_until(
+    pub fn open(
         &self,
         seams: &Seams,
         interrupt: &CancellationToken,
@@ -73,12 +68,7 @@ impl Place {
     ///
     /// # Errors
     /// When something else is there, or it cannot be made.
-    pub fn open_or_create(&self, seams: &Seams) -> Result<Arc<dyn Repository>, RepositoryError> {
-        self.open_or_create_until(seams, &CancellationToken::new())
-    }
-
-    /// As [`Self::open_or_create`]; requests to a bucket fail once `interrupt` is cancelled.
-    pub fn open_or_create_until(
+    pub fn open_or_create(
         &self,
         seams: &Seams,
         interrupt: &CancellationToken,

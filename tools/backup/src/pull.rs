@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use v1::back_up_event::Event;
 
-use super::{ChunkEntry, ChunkHash, Chunks, PartitionEntry, RepositoryError};
+use super::{BackupError, ChunkEntry, ChunkHash, Chunks, PartitionEntry};
 use engram_seams::Seams;
 use engram_types::limits::KNOWN_CHUNKS_MAX;
 
@@ -31,31 +31,12 @@ pub type Known = Vec<(ChunkHash, u64)>;
 /// A space, the model that its vectors must have, and the snapshot to read.
 type Origin<'a> = (&'a str, Option<&'a str>, Option<&'a BackupSnapshot>);
 
-/// What a run has brought.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Brought {
-    /// Chunks and bytes that were not kept before.
-    pub chunks: u64,
-    pub bytes: u64,
-}
-
 /// Records on their way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Records {
     Came(u64),
     /// They belong to a view that was lost.
     Void(u64),
-}
-
-/// Why a partition could not be pulled.
-#[derive(Debug, thiserror::Error)]
-pub enum PullError {
-    #[error(transparent)]
-    Client(#[from] Error),
-    #[error(transparent)]
-    Repository(#[from] RepositoryError),
-    #[error("a node sent invalid backup data: {0}")]
-    Unfit(&'static str),
 }
 
 /// What all partitions of one backup share.
@@ -67,31 +48,17 @@ pub struct Pull {
 }
 
 impl Pull {
-    /// One partition, whole. Of `known`, what is still kept is not sent again.
+    /// One partition, whole. Of `known`, what is still kept is not sent again. It fails if the vectors
+    /// are of another model than the one given, which the manifest is going to name.
     ///
     /// # Errors
-    /// See [`PullError`].
-    pub async fn partition(
-        &self,
-        space: &str,
-        partition: u64,
-        known: Known,
-    ) -> Result<(PartitionEntry, Brought), PullError> {
-        self.partition_of_model((space, None), partition, known)
-            .await
-    }
-
-    /// As [`Self::partition`], but fails if the vectors are of another model than the one given, which
-    /// the manifest is going to name.
-    ///
-    /// # Errors
-    /// See [`PullError`].
-    pub fn partition_of_model<'a>(
+    /// See [`BackupError`].
+    pub fn partition<'a>(
         &'a self,
         (space, model): (&'a str, Option<&'a str>),
         partition: u64,
         known: Known,
-    ) -> BoxFuture<'a, Result<(PartitionEntry, Brought), PullError>> {
+    ) -> BoxFuture<'a, Result<PartitionEntry, BackupError>> {
         self.partition_at((space, model, None), partition, known)
     }
 
@@ -99,20 +66,19 @@ impl Pull {
     /// snapshot all begin again, but the chunks of finished partitions are not sent twice.
     ///
     /// # Errors
-    /// See [`PullError`].
-    #[doc(hidden)]
+    /// See [`BackupError`].
     pub fn space<'a>(
         &'a self,
         (space, model): (&'a str, Option<&'a str>),
         mut partitions: Vec<(u64, Known)>,
         parallel: usize,
-    ) -> BoxFuture<'a, Result<Vec<PartitionEntry>, PullError>> {
+    ) -> BoxFuture<'a, Result<Vec<PartitionEntry>, BackupError>> {
         Box::pin(async move {
             let mut lost = 0;
             loop {
                 let pulled = self.one_moment((space, model), &mut partitions, parallel);
                 match pulled.await {
-                    Err(PullError::Client(error)) if may_pass(&error) => {
+                    Err(BackupError::Client(error)) if may_pass(&error) => {
                         if lost >= SNAPSHOTS_LOST_MAX
                             && lost >= SNAPSHOTS_LOST_MAX + self.nodes().await.len()
                         {
@@ -139,9 +105,8 @@ impl Pull {
         (space, model): (&str, Option<&str>),
         partitions: &mut [(u64, Known)],
         parallel: usize,
-    ) -> Result<Vec<PartitionEntry>, PullError> {
-        let any = partitions.first().map_or(0, |it| it.0);
-        let snapshot = self.client.space(space).backup_snapshot(any).await?;
+    ) -> Result<Vec<PartitionEntry>, BackupError> {
+        let snapshot = self.client.space(space).backup_snapshot().await?;
         self.all_at((space, model, snapshot.as_ref()), partitions, parallel)
             .await
     }
@@ -152,7 +117,7 @@ impl Pull {
         (space, model, snapshot): Origin<'_>,
         partitions: &mut [(u64, Known)],
         parallel: usize,
-    ) -> Result<Vec<PartitionEntry>, PullError> {
+    ) -> Result<Vec<PartitionEntry>, BackupError> {
         let (mut waiting, mut running) = (0..partitions.len(), FuturesUnordered::new());
         let (mut entries, mut failure) = (BTreeMap::new(), None);
         loop {
@@ -166,12 +131,12 @@ impl Pull {
                 running.push(async move { (index, pulled.await) });
             }
             match running.next().await {
-                Some((index, Ok((entry, _)))) => {
+                Some((index, Ok(entry))) => {
                     let chunks = entry.chunks.iter().map(|it| (it.hash, it.bytes));
                     partitions[index].1 = chunks.collect();
                     entries.insert(index, entry);
                 }
-                Some((_, Err(error @ PullError::Client(_)))) => failure = failure.or(Some(error)),
+                Some((_, Err(error @ BackupError::Client(_)))) => failure = failure.or(Some(error)),
                 Some((_, Err(error))) => return Err(error),
                 None => break,
             }
@@ -194,7 +159,7 @@ impl Pull {
         (space, model, snapshot): Origin<'a>,
         partition: u64,
         mut known: Known,
-    ) -> BoxFuture<'a, Result<(PartitionEntry, Brought), PullError>> {
+    ) -> BoxFuture<'a, Result<PartitionEntry, BackupError>> {
         Box::pin(async move {
             let mut there = Known::new();
             known.truncate(KNOWN_CHUNKS_MAX);
@@ -203,9 +168,9 @@ impl Pull {
                     there.push((hash, bytes));
                 }
             }
-            let (mut brought, mut barren) = (Brought::default(), 0);
+            let (mut brought, mut barren) = (0, 0);
             loop {
-                let before = brought.chunks;
+                let before = brought;
                 let streamed = self.stream(
                     (space, model, snapshot),
                     partition,
@@ -213,15 +178,11 @@ impl Pull {
                     &mut brought,
                 );
                 let error = match streamed.await {
-                    Ok(entry) => return Ok((entry, brought)),
-                    Err(PullError::Client(error)) => error,
+                    Ok(entry) => return Ok(entry),
+                    Err(BackupError::Client(error)) => error,
                     Err(error) => return Err(error),
                 };
-                barren = if brought.chunks > before {
-                    0
-                } else {
-                    barren + 1
-                };
+                barren = if brought > before { 0 } else { barren + 1 };
                 if !may_pass(&error) || barren == BARREN_STREAMS_MAX {
                     return Err(error.into());
                 }
@@ -231,18 +192,18 @@ impl Pull {
         })
     }
 
-    /// One stream to its end. Chunks that arrive are known from then on.
+    /// One stream to its end. Chunks that arrive are known from then on. `brought` counts the new ones.
     async fn stream(
         &self,
         (space, model, snapshot): Origin<'_>,
         partition: u64,
         known: &mut Known,
-        brought: &mut Brought,
-    ) -> Result<PartitionEntry, PullError> {
+        brought: &mut u64,
+    ) -> Result<PartitionEntry, BackupError> {
         known.truncate(KNOWN_CHUNKS_MAX);
         let hashes: Vec<u8> = known.iter().flat_map(|(hash, _)| hash.0).collect();
         let space = self.client.space(space);
-        let mut stream = space.back_up_at(snapshot, partition, hashes.into()).await?;
+        let mut stream = space.back_up(snapshot, partition, hashes.into()).await?;
         let mut entry: Option<PartitionEntry> = None;
         while let Some(event) = stream.next().await? {
             match event.event {
@@ -250,7 +211,7 @@ impl Pull {
                     // A pack names no model.
                     let named = begun.embedding_model.as_str();
                     if !named.is_empty() && model.is_some_and(|model| model != named) {
-                        return Err(PullError::Unfit(
+                        return Err(BackupError::Unfit(
                             "vectors of another model, because the space was re-embedded meanwhile; run the backup again",
                         ));
                     }
@@ -259,7 +220,7 @@ impl Pull {
                     }
                 }
                 Some(Event::Chunk(chunk)) => {
-                    let unfit = PullError::Unfit("a chunk before the start of the stream");
+                    let unfit = BackupError::Unfit("a chunk before the start of the stream");
                     let entry = entry.as_mut().ok_or(unfit)?;
                     let kept = self.keep(chunk, known, brought).await?;
                     (self.progress)(Records::Came(kept.memories + kept.edges));
@@ -268,32 +229,32 @@ impl Pull {
                     entry.chunks.push(kept);
                 }
                 Some(Event::Done(done)) => {
-                    let mut entry = entry.ok_or(PullError::Unfit(
+                    let mut entry = entry.ok_or(BackupError::Unfit(
                         "an end marker before the start of the stream",
                     ))?;
                     if (done.memories, done.edges) != (entry.memories, entry.edges) {
-                        return Err(PullError::Unfit(
+                        return Err(BackupError::Unfit(
                             "record counts that differ from its totals",
                         ));
                     }
                     entry.edges_without_source = done.edges_without_source;
                     return Ok(entry);
                 }
-                // An event of a newer server.
-                None => {}
+                // An event that was not asked for, or of a newer server.
+                Some(Event::Snapshot(_)) | None => {}
             }
         }
-        Err(PullError::Unfit("a stream without an end marker"))
+        Err(BackupError::Unfit("a stream without an end marker"))
     }
 
     async fn keep(
         &self,
         chunk: v1::BackupChunk,
         known: &mut Known,
-        brought: &mut Brought,
-    ) -> Result<ChunkEntry, PullError> {
+        brought: &mut u64,
+    ) -> Result<ChunkEntry, BackupError> {
         let hash: Result<[u8; 32], _> = chunk.hash.as_ref().try_into();
-        let hash = hash.map_err(|_| PullError::Unfit("a hash of the wrong length"))?;
+        let hash = hash.map_err(|_| BackupError::Unfit("a hash of the wrong length"))?;
         let hash = ChunkHash(hash);
         let entry = ChunkEntry {
             hash,
@@ -303,22 +264,22 @@ impl Pull {
         };
         if chunk.data.is_empty() {
             if !known.contains(&(hash, chunk.bytes)) {
-                return Err(PullError::Unfit("a chunk without its data"));
+                return Err(BackupError::Unfit("a chunk without its data"));
             }
             return Ok(entry);
         }
         // Such a chunk could be stored, but never read back.
         if chunk.bytes != chunk.data.len() as u64 || chunk.bytes > super::CHUNK_FILE_BYTES_MAX {
-            return Err(PullError::Unfit("a chunk of an invalid size"));
+            return Err(BackupError::Unfit("a chunk of an invalid size"));
         }
         let (chunks, data) = (Arc::clone(&self.chunks), chunk.data);
         let bytes = data.len() as u64;
         let write = move || (ChunkHash::of(&data) == hash).then(|| chunks.put_chunk(hash, &data));
         let written = self.seams.blocking(write).await;
-        let is_new = written.ok_or(PullError::Unfit("a chunk that does not match its hash"))??;
+        let is_new =
+            written.ok_or(BackupError::Unfit("a chunk that does not match its hash"))??;
         if is_new {
-            brought.chunks += 1;
-            brought.bytes += bytes;
+            *brought += 1;
         }
         known.insert(0, (hash, bytes));
         Ok(entry)

@@ -109,7 +109,7 @@ impl<'a> Section<'a> {
     }
 
     /// Takes the first section off `sections`. `None` if it is cut short.
-    pub fn take_from(sections: &mut &'a [u8]) -> Option<Self> {
+    pub(crate) fn take_from(sections: &mut &'a [u8]) -> Option<Self> {
         let (line, rest) = sections.split_first_chunk()?;
         let (written_bytes, rest) = rest.split_first_chunk()?;
         let (removed_bytes, rest) = rest.split_first_chunk()?;
@@ -175,7 +175,7 @@ impl Segment {
         decode().map_err(|why| RepositoryError::Manifest { id, why })
     }
 
-    pub fn into_sections(self, identities: &Identities) -> Result<Vec<u8>, OpenError> {
+    pub(crate) fn into_sections(self, identities: &Identities) -> Result<Vec<u8>, OpenError> {
         let id = segment_id(self.header.number);
         match self.header.is_encrypted {
             false => Ok(self.body),

@@ -26,7 +26,6 @@ pub(crate) const FORMAT_ENCRYPTED: u32 = 3;
 
 /// Why a backup cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum OpenError {
     #[error(transparent)]
     Repository(#[from] RepositoryError),
@@ -39,7 +38,6 @@ pub enum OpenError {
 /// All that a backup says of itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Contents {
     pub manifest: Manifest,
     pub system: SystemEntry,
@@ -57,7 +55,6 @@ pub(crate) struct Index {
 /// A chunk as the repository has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct ChunkFile {
     pub hash: ChunkHash,
     pub bytes: u64,
@@ -245,14 +242,13 @@ impl Stored {
 impl Backup<'_> {
     /// The name under which the repository has a chunk of the manifest.
     #[must_use]
-    pub fn file_of(&self, chunk: ChunkHash) -> ChunkHash {
+    pub(crate) fn file_of(&self, chunk: ChunkHash) -> ChunkHash {
         let file = self.files.as_ref().and_then(|files| files.get(&chunk));
         file.map_or(chunk, |file| file.hash)
     }
 
     /// From now on it has a chunk with this hash, which `derive` makes from its others.
-    #[doc(hidden)]
-    pub fn derive_chunk(&mut self, hash: ChunkHash, derive: Derivation) {
+    pub(crate) fn derive_chunk(&mut self, hash: ChunkHash, derive: Derivation) {
         self.derived.insert(hash, derive);
     }
 
@@ -268,8 +264,7 @@ impl Backup<'_> {
     }
 
     /// As [`Self::chunk`], of those that the repository has.
-    #[doc(hidden)]
-    pub fn stored_chunk(&self, chunk: ChunkHash) -> Result<Vec<u8>, RepositoryError> {
+    pub(crate) fn stored_chunk(&self, chunk: ChunkHash) -> Result<Vec<u8>, RepositoryError> {
         let hash = self.file_of(chunk);
         let bytes = self.repository.chunk(hash)?;
         if self.files.is_none() {

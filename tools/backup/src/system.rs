@@ -1,15 +1,17 @@
 //! What a backup holds besides the states of its spaces: keys, quotas, schedules and devices.
+//!
+//! What must hold: only a refusal that repeating cannot overcome leaves something out, and the report
+//! then says so. Any other failure ends the backup or the restore.
 
 use std::collections::BTreeMap;
 
-use engram_client::types as v1;
+use engram_client::{Error, ErrorKind, types as v1};
 use serde::{Deserialize, Serialize};
 
 use super::{ChunkEntry, ChunkHash};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct SystemEntry {
     pub keys: Vec<KeyEntry>,
     /// By the name of a space, which need not be in the backup.
@@ -23,7 +25,6 @@ pub struct SystemEntry {
 /// A key with the hash of its secret. The fields are those of [`v1::ApiKey`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct KeyEntry {
     pub name: String,
     hash: ChunkHash,
@@ -39,7 +40,6 @@ pub struct KeyEntry {
 /// 0 is no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct QuotaEntry {
     pub memories: u64,
     pub bytes: u64,
@@ -48,7 +48,6 @@ pub struct QuotaEntry {
 /// What belongs to one space or branch alone.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct LineEntry {
     /// Of a branch, if it differs from that of the space.
     pub refractory_millis: Option<u64>,
@@ -58,27 +57,23 @@ pub struct LineEntry {
     pub sync_records: Vec<ChunkEntry>,
     /// This and what follows is written only if it is set, so that older programs read the other backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub read_replicas: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub split_bytes: Option<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub is_protected: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub has_short_ids: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moved_ids: Vec<String>,
     /// In the base of a following backup, the first slot of each partition of a space.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub slot_starts: Vec<u32>,
 }
 
 /// The interval of a consolidation, and the fields of [`v1::ConsolidationRules`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct ScheduleEntry {
     pub every_millis: u64,
     filter: String,
@@ -92,7 +87,6 @@ pub struct ScheduleEntry {
 /// Something that a backup or a restore left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Omission {
     /// The name of a kind of state.
     pub kind: String,
@@ -191,4 +185,28 @@ impl ScheduleEntry {
             forget_weaker_than: self.forget_weaker_than,
         }
     }
+}
+
+/// The answer, or else why this caller cannot get it from this cluster.
+pub(crate) fn unless_refused<T>(answer: Result<T, Error>) -> Result<Result<T, String>, Error> {
+    let error = match answer {
+        Ok(answer) => return Ok(Ok(answer)),
+        Err(error) => error,
+    };
+    Ok(Err(match (error.kind, error.code.as_str()) {
+        (ErrorKind::PermissionDenied, _) => {
+            format!("an admin of all spaces is needed ({})", error.message)
+        }
+        (_, "TOKEN_FILE_REQUIRED") => {
+            "the cluster has no token file; start it with --token-file, then repeat the restore with --only keys"
+                .to_owned()
+        }
+        (_, "KEY_EXISTS") => error.message.clone(),
+        _ => return Err(error),
+    }))
+}
+
+/// Whether a key reaches no other spaces than these.
+pub(crate) fn is_confined_to(key: &KeyEntry, spaces: &[&str]) -> bool {
+    key.spaces.iter().all(|it| spaces.contains(&it.as_str()))
 }

@@ -9,11 +9,19 @@ use parking_lot::Mutex;
 use super::manifest::framed;
 use super::stored::{ChunkFile, Contents, FORMAT_ENCRYPTED, Index, Stored, TagKey};
 use super::{
-    Brought, CHUNK_FILE_BYTES_MAX, ChunkHash, Chunks, MANIFEST_BYTES_MAX, Recipients, Repository,
+    CHUNK_FILE_BYTES_MAX, ChunkHash, Chunks, MANIFEST_BYTES_MAX, Recipients, Repository,
     RepositoryError,
 };
 
 const TAG_KEY_CONTEXT: &str = "Engram backups, format 3: the key of chunk tags";
+
+/// What a run has brought.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Brought {
+    /// Chunks and bytes that were not kept before.
+    pub chunks: u64,
+    pub bytes: u64,
+}
 
 pub struct BackupWriter {
     repository: Arc<dyn Repository>,
@@ -190,7 +198,6 @@ pub(crate) mod tests {
         let file = repository.manifest_bytes(id).expect("readable");
         let file = String::from_utf8_lossy(&file);
         assert!(!file.contains("words") && !file.contains(&one.to_string()));
-        assert!(repository.manifest(id).is_err(), "as in an older program");
         let stored = Stored::read(&**repository, id).expect("whole");
         let mut files = Vec::from_iter(stored.files().iter().map(|it| it.hash));
         files.sort_unstable();

@@ -37,7 +37,6 @@ const LOCATION_VARIABLES: [&str; 12] = [
 pub(crate) const SUBMODULE_MODE: &str = "160000";
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum GitError {
     #[error("cannot run git: {0}")]
     Start(#[source] std::io::Error),
@@ -97,7 +96,7 @@ impl Repository {
     }
 
     /// The administrative directory of this worktree.
-    pub fn git_dir(&self) -> &Path {
+    pub(crate) fn git_dir(&self) -> &Path {
         &self.git_dir
     }
 
@@ -153,7 +152,7 @@ impl Repository {
     ///
     /// # Errors
     /// When git fails.
-    pub fn is_dirty(&self) -> Result<bool, GitError> {
+    pub(crate) fn is_dirty(&self) -> Result<bool, GitError> {
         let status = [
             "status",
             "--porcelain",

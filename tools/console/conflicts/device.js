@@ -1,4 +1,4 @@
-// The sync conflicts of a device. The records are those of crates/types/src/device_sync, whose order of fields and
+// The sync conflicts of a device. The records are those of crates/base/types/src/device_sync, whose order of fields and
 // variants is their format; the calls are those of engram-client/src/sync/conflicts.rs.
 
 import { call, hasCode } from "../api.js";

@@ -1,4 +1,4 @@
-// From the bytes of a file to its text, by the rules of `engram add` (crates/encoding/src/text.rs).
+// From the bytes of a file to its text, by the rules of `engram add` (crates/base/encoding/src/text.rs).
 
 /** The encodings that the user can choose for files without a byte order mark. */
 export const ENCODINGS = [

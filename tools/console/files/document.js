@@ -1,4 +1,4 @@
-// Makes the document of a text or Markdown file, as `engram add` does (tools/cli/src/commands/add).
+// Makes the document of a text or Markdown file, as `engram add` does (tools/add).
 
 import { decode } from "./decode.js";
 

@@ -1,5 +1,5 @@
 // A result as a CSV file in which no text runs as a formula. The rule is that of `engram export`
-// (tools/cli/src/formats/delimited/formula.rs), so `engram import` restores the texts.
+// (tools/import-export/src/formats/delimited/formula.rs), so `engram import` restores the texts.
 
 import { h } from "../dom.js";
 import { Literal } from "../format.js";

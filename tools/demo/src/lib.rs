@@ -38,13 +38,12 @@ pub struct DemoArgs {
     pub data: Option<PathBuf>,
 }
 
-/// [`run`], compiled in this crate and not in the caller's.
-#[doc(hidden)]
-pub fn boxed_run<'a>(args: &'a DemoArgs, seams: &'a Seams) -> engram_cli::Running<'a> {
-    Box::pin(run(args, seams))
+/// Boxed, so that it is compiled in this crate and not in the caller's.
+pub fn run<'a>(args: &'a DemoArgs, seams: &'a Seams) -> engram_cli::Running<'a> {
+    Box::pin(run_tour(args, seams))
 }
 
-pub async fn run(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
+async fn run_tour(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
     let interrupted = signals()?;
     let directory = Directory::make(args, seams)?;
     let binary = std::env::current_exe()?;

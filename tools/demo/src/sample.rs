@@ -1,6 +1,8 @@
 //! The sample of WordNet 3.0 that is part of the program, so that the demo runs anywhere.
 
-use engram_cli::bulk::load::{Input, LoadError, Rows, Source};
+use engram_import_export::bulk::input::{Input, Rows};
+use engram_import_export::formats::error::LoadError;
+use engram_import_export::formats::source::Source;
 
 const MEMORIES: &[u8] = include_bytes!("../assets/wordnet/memories.jsonl");
 const EMBEDDINGS: &[u8] = include_bytes!("../assets/wordnet/embeddings.f16.npy");
@@ -12,12 +14,15 @@ pub const START: &str = "music.n.07020895";
 
 /// # Errors
 /// When the sample is damaged, which the tests rule out.
-pub fn input() -> Result<Input, LoadError> {
-    Ok(Input {
-        memories: Some(Source::embedded("sample/memories.jsonl", MEMORIES)),
-        embeddings: Some(Rows::embedded("sample/embeddings.f16.npy", EMBEDDINGS)?),
-        edges: Some(Source::embedded("sample/edges.jsonl", EDGES)),
-    })
+pub fn input() -> Result<Vec<Input>, LoadError> {
+    let rows = Rows::new(Source::embedded("sample/embeddings.f16.npy", EMBEDDINGS))?;
+    Ok(vec![
+        Input::memories(
+            Source::embedded("sample/memories.jsonl", MEMORIES),
+            Some(rows),
+        ),
+        Input::edges(Source::embedded("sample/edges.jsonl", EDGES)),
+    ])
 }
 
 /// Whose data it is: the licence's copyright line.
@@ -34,40 +39,32 @@ pub fn credit() -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use engram_cli::bulk::jsonl::{EdgeLine, Embeddings, MemoryLine, parse};
-    use engram_cli::bulk::lines::Lines;
-    use engram_cli::bulk::npy::NpyReader;
+    use engram_import_export::formats::npy::NpyReader;
+    use engram_types::model::{Embedding, Metric};
+    use engram_types::rows::PackedRow;
 
     #[test]
     fn the_sample_is_whole() {
         let mut rows = NpyReader::new(EMBEDDINGS).expect("a .npy");
-        let metric = engram_types::model::Metric::Cosine;
-        let embeddings = Embeddings {
-            dimension: rows.dimension() as u32,
-            metric,
-        };
         let mut ids = std::collections::BTreeSet::new();
-        let mut lines = Lines::new(MEMORIES);
-        while let Some(line) = lines.next_line().expect("in memory") {
-            let row = rows.next_row().expect("a row per line");
-            let line: MemoryLine = parse(line.text.expect("text")).expect("a memory");
-            ids.insert(
-                line.into_memory(row, embeddings)
-                    .expect("an acceptable memory")
-                    .id,
-            );
+        for input in input().expect("readable") {
+            let mut records = input.source.records().expect("in memory");
+            while let Some(record) = records.next_record().expect("in memory") {
+                match record.row.expect("an acceptable record") {
+                    PackedRow::Memory(memory) => {
+                        let row = rows.next_row().expect("readable").expect("a row per line");
+                        let dimension = rows.dimension() as u32;
+                        Embedding::new(row, dimension, Metric::Cosine).expect("acceptable");
+                        ids.insert(memory.id.to_owned());
+                    }
+                    PackedRow::Edge(edge) => {
+                        assert!(ids.contains(edge.from) && ids.contains(edge.to), "{edge:?}");
+                    }
+                }
+            }
         }
         assert!(rows.next_row().expect("the end").is_none());
         assert!(ids.contains(START));
-        let mut lines = Lines::new(EDGES);
-        while let Some(line) = lines.next_line().expect("in memory") {
-            let edge: EdgeLine = parse(line.text.expect("text")).expect("an association");
-            let edge = edge.into_edge().expect("an acceptable association");
-            assert!(
-                ids.contains(&edge.from) && ids.contains(&edge.to),
-                "{edge:?}"
-            );
-        }
         assert_eq!(
             credit(),
             "WordNet 3.0 Copyright 2006 by Princeton University"

@@ -3,16 +3,16 @@
 use std::path::Path;
 use std::time::Duration;
 
-use engram_cli::bulk::jsonl::Embeddings;
-use engram_cli::bulk::load::{IN_FLIGHT_DEFAULT, Loader, OnError};
-use engram_cli::bulk::progress::{Progress, rate, thousands};
-use engram_cli::bulk::rejects::Rejects;
 use engram_cli::cluster::verify_text;
 use engram_cli::failure::{Exit, Failure};
 use engram_cli::memory::hit_table;
 use engram_cli::output::{line, table};
+use engram_cli::progress::{Progress, rate, thousands};
 use engram_cli::spread::path as path_text;
 use engram_client::{Client, types as v1};
+use engram_import_export::bulk::load::{IN_FLIGHT_DEFAULT, Loader, OnError, Rules};
+use engram_import_export::bulk::rejects::Rejects;
+use engram_import_export::formats::jsonl::Embeddings;
 use engram_seams::Seams;
 use engram_types::model::{MemoryId, Metric, SlotRange};
 
@@ -123,7 +123,10 @@ impl Tour {
             "A space of {PARTITIONS} partitions, each with {REPLICAS} replicas on different nodes"
         ))?;
         let input = sample::input()?;
-        let dimension = input.embeddings.as_ref().map_or(0, |rows| rows.dimension());
+        let dimension = input[0]
+            .embeddings
+            .as_ref()
+            .map_or(0, |rows| rows.dimension());
         let request = v1::CreateSpaceRequest {
             name: SPACE.to_owned(),
             dimension: dimension as u32,
@@ -176,7 +179,10 @@ impl Tour {
         self.heading("Loading word senses of WordNet and the relations between them")?;
         line(&format!("   ({})", sample::credit()))?;
         let input = sample::input()?;
-        let dimension = input.embeddings.as_ref().map_or(0, |rows| rows.dimension());
+        let dimension = input[0]
+            .embeddings
+            .as_ref()
+            .map_or(0, |rows| rows.dimension());
         let loader = Loader {
             space: client.space(SPACE),
             embeddings: Embeddings {
@@ -185,11 +191,11 @@ impl Tour {
             },
             on_error: OnError::Stop,
             in_flight: IN_FLIGHT_DEFAULT,
-            progress: Progress::Shown,
+            progress: Progress::Shown.bars(),
             seams: self.seams.clone(),
         };
         let mut rejects = Rejects::new(directory.join("rejected.jsonl"));
-        let loaded = loader.load(input, &mut rejects).await?;
+        let (loaded, _) = loader.load(input, &Rules::default(), &mut rejects).await?;
         line(&format!(
             "   {} memories in {} ({}), {} associations in {} ({}); each on the disks of a majority",
             thousands(loaded.memories),

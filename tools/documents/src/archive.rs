@@ -4,25 +4,17 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
 use engram_encoding::text::Charset;
-use flate2::bufread::DeflateDecoder;
-use rawzip::{CompressionMethod, ZipArchive, ZipArchiveEntryWayfinder, ZipSliceArchive};
+use engram_encoding::zip::{self, Member, ZIP_MAGIC};
 use roxmltree::{Document, Node, ParsingOptions};
 
-use crate::format::ZIP_MAGIC;
 use crate::{Error, Format, UNPACKED_BYTES_MAX};
 
 pub(crate) struct Archive<'a> {
-    zip: ZipSliceArchive<&'a [u8]>,
+    zip: zip::Archive<&'a [u8]>,
     /// By name in lower case, since references often differ from names in case.
-    entries: BTreeMap<String, Entry>,
+    entries: BTreeMap<String, Member>,
     /// Bytes that may still be decompressed.
     pub budget: usize,
-}
-
-struct Entry {
-    place: ZipArchiveEntryWayfinder,
-    method: CompressionMethod,
-    is_encrypted: bool,
 }
 
 impl<'a> Archive<'a> {
@@ -30,18 +22,14 @@ impl<'a> Archive<'a> {
         if !bytes.starts_with(ZIP_MAGIC) {
             return Err(Error::OtherFormat(format));
         }
-        let zip =
-            ZipArchive::from_slice(bytes).map_err(|_| Error::damaged("its end is missing"))?;
-        let (mut entries, mut headers) = (BTreeMap::new(), zip.entries());
-        while let Some(header) = headers.next_entry().map_err(Error::damaged)? {
-            let name = String::from_utf8_lossy(header.file_path().as_ref()).replace('\\', "/");
-            let entry = Entry {
-                place: header.wayfinder(),
-                method: header.compression_method(),
-                is_encrypted: header.flags().is_encrypted(),
-            };
-            entries.insert(name.to_lowercase(), entry);
-        }
+        let cut_off = |_: io::Error| Error::damaged("its end is missing");
+        let zip = zip::Archive::of_bytes(bytes).map_err(cut_off)?;
+        let mut entries = BTreeMap::new();
+        let listed = zip.for_each_member(|member| {
+            entries.insert(String::from_utf8_lossy(&member.name).to_lowercase(), member);
+            Ok(())
+        });
+        listed.map_err(cut_off)?;
         Ok(Self {
             zip,
             entries,
@@ -83,17 +71,16 @@ impl<'a> Archive<'a> {
         if entry.is_encrypted {
             return Err(Error::Encrypted);
         }
-        if entry.place.uncompressed_size_hint() > self.budget as u64 {
+        if entry.bytes > self.budget as u64 {
             return Err(Error::UnpackedSize);
         }
-        let stored = self.zip.get_entry(entry.place).map_err(Error::damaged)?;
-        let reader: Box<dyn Read> = match entry.method {
-            CompressionMethod::STORE => Box::new(stored.data()),
-            CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(stored.data())),
-            _ => return Err(Error::damaged(format!("{name} has an unknown compression"))),
+        let unreadable = |_| {
+            Error::damaged(format!(
+                "{name} has a wrong header or an unknown compression"
+            ))
         };
         // The size in the header may be wrong.
-        let mut reader = stored.verifying_reader(reader).take(self.budget as u64 + 1);
+        let mut reader = (self.zip.read(entry).map_err(unreadable)?).take(self.budget as u64 + 1);
         let size = io::copy(&mut reader, to).map_err(Error::damaged)?;
         self.budget = (self.budget.checked_sub(size as usize)).ok_or(Error::UnpackedSize)?;
         Ok(true)

@@ -46,10 +46,8 @@ pub enum Error {
     Crashed(String),
     #[error("cannot start the process that reads it: {0}")]
     Process(String),
-    #[doc(hidden)]
     #[error("it is in the old format of PowerPoint 97-2003; save it as .pptx")]
     OldPowerPoint,
-    #[doc(hidden)]
     #[error("it is a binary workbook; save it as .xlsx")]
     BinaryWorkbook,
     #[error("{0}")]

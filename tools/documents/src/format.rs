@@ -1,12 +1,12 @@
 //! The formats, and how their first bytes tell them apart.
 
 use engram_encoding::text::Charset;
+use engram_encoding::zip::ZIP_MAGIC;
 use memchr::memmem::find;
 use serde::{Deserialize, Serialize};
 
 /// How many bytes [`Format::of_content`] looks at.
 pub const SNIFFED_BYTES: usize = 4 << 10;
-pub(crate) const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 /// The container of Office 97-2003, and of every encrypted Office file.
 pub(crate) const COMPOUND_MAGIC: &[u8] = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1";
 
@@ -20,12 +20,9 @@ pub enum Format {
     Epub,
     Notebook,
     /// Excel or OpenDocument.
-    #[doc(hidden)]
     Spreadsheet,
     /// PowerPoint or OpenDocument.
-    #[doc(hidden)]
     Slides,
-    #[doc(hidden)]
     Csv,
 }
 

@@ -1,5 +1,5 @@
 //! Converts PDF, Word, HTML, RTF, EPUB, Jupyter notebooks, spreadsheets and slides to Markdown, for
-//! `engram add`.
+//! `engram add`. [`notes`] reads Markdown itself.
 //!
 //! [`convert`] parses in the calling process. [`convert_in_child`] runs it in a process that calls
 //! [`serve`], and so also bounds time and memory, and survives a crash of a parser.
@@ -17,6 +17,7 @@ mod html;
 mod markdown;
 mod math;
 mod notebook;
+pub mod notes;
 mod office;
 mod open_document;
 mod pdf;
@@ -35,7 +36,6 @@ use serde::{Deserialize, Serialize};
 pub use self::child::{SUBCOMMAND, convert_in_child, serve};
 pub use self::error::Error;
 pub use self::format::{Format, SNIFFED_BYTES};
-#[doc(hidden)]
 pub use self::table::label_tables;
 
 /// Size of a file that `add` converts, in bytes.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use engram_encoding::zip::ZIP_MAGIC;
+
 use crate::archive::{Archive, Local as _, parse, resolve};
-use crate::format::{COMPOUND_MAGIC, ZIP_MAGIC};
+use crate::format::COMPOUND_MAGIC;
 use crate::{Error, Format};
 
 /// Which program's file it is. Its first bytes often do not say.

@@ -2,7 +2,6 @@
 
 /// The text of an error names the cause and the next step, for a person or a model.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The input is wrong or exceeds a limit.
     #[error("{0}")]

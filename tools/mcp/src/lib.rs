@@ -20,7 +20,6 @@ mod request_ids;
 mod server;
 mod space;
 mod stdio;
-mod surrogates;
 mod tools;
 
 pub use self::error::Error;

@@ -3,13 +3,13 @@
 /// One message from a client, on either transport.
 pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Messages in one batch.
-pub const BATCH_MESSAGES_MAX: usize = 1_000;
+pub(crate) const BATCH_MESSAGES_MAX: usize = 1_000;
 /// What is read of an HTTP body that is too large, in search of its id.
-pub const REFUSED_BODY_BYTES_MAX: usize = 64 << 20;
+pub(crate) const REFUSED_BODY_BYTES_MAX: usize = 64 << 20;
 /// Requests that are answered one by one if their batch cannot be read.
-pub const REFUSED_IDS_MAX: usize = 65_536;
+pub(crate) const REFUSED_IDS_MAX: usize = 65_536;
 /// The id, with its key, of a request that cannot be read. The answer to a longer one has the id null.
-pub const REFUSED_ID_BYTES_MAX: usize = 256;
+pub(crate) const REFUSED_ID_BYTES_MAX: usize = 256;
 /// The text of one page of an answer, unless the options say otherwise. Clients cut a result of
 /// about 10,000 tokens before their model sees it.
 pub const PAGE_BYTES_DEFAULT: usize = 24 << 10;
@@ -22,9 +22,9 @@ pub const CALLS_MAX: usize = 32;
 /// An entity's name or type, or a relation's type. Three of them fit into a memory's properties.
 pub const NAME_BYTES_MAX: usize = 64 << 10;
 /// An entity with its observations: the content of one memory.
-pub const ENTITY_BYTES_MAX: usize = 1 << 20;
+pub(crate) const ENTITY_BYTES_MAX: usize = 1 << 20;
 /// The entities, or the relations, that one read of the graph holds in memory.
-pub const GRAPH_BYTES_MAX: usize = 256 << 20;
+pub(crate) const GRAPH_BYTES_MAX: usize = 256 << 20;
 /// An imported file.
 pub const FILE_BYTES_MAX: usize = 256 << 20;
 /// Attempts to change an entity. Each one fails only because another writer succeeded.
@@ -32,10 +32,10 @@ pub const ATTEMPTS_MAX: usize = 1_000;
 /// Hits that the pages of one search have together.
 pub const HITS_MAX: usize = 100;
 /// Associations that the pages of one `related` have together.
-pub const RELATED_MAX: usize = 10_000;
+pub(crate) const RELATED_MAX: usize = 10_000;
 /// Results in a page of `search` or `related`, ids of a `forget`, and links of a `remember`.
 pub const ITEMS_MAX: usize = 100;
 /// The nodes, and the relationships, that `cypher_schema` examines.
-pub const SCHEMA_ENTITIES_MAX: u64 = 1_000_000;
+pub(crate) const SCHEMA_ENTITIES_MAX: u64 = 1_000_000;
 /// Entries in each list of `cypher_schema`.
-pub const SCHEMA_ROWS_MAX: usize = 1_000;
+pub(crate) const SCHEMA_ROWS_MAX: usize = 1_000;

@@ -1,6 +1,7 @@
 //! From the bytes of a line or a body to the messages that rmcp serves. rmcp drops what it cannot parse, or answers
 //! it without an id, so every such request is refused here.
 
+use engram_encoding::json::repaired;
 use rmcp::ErrorData;
 use rmcp::model::{ClientJsonRpcMessage, ClientRequest, JsonRpcMessage, RequestId};
 use serde::Deserialize as _;
@@ -8,7 +9,6 @@ use serde_json::{Map, Value, json};
 
 use crate::limits::{BATCH_MESSAGES_MAX, REQUEST_BYTES_MAX};
 use crate::request_ids::RequestIds;
-use crate::surrogates;
 
 /// The method whose answer comes only when the client leaves.
 pub(crate) const LISTEN: &str = "subscriptions/listen";
@@ -99,7 +99,7 @@ fn parse(bytes: &[u8]) -> Result<Received, ErrorData> {
         let cause = format!("byte {at} of the request is not UTF-8; send it in that encoding");
         ErrorData::parse_error(cause, None)
     })?;
-    let text = surrogates::repaired(text.trim_start_matches('\u{feff}'));
+    let text = repaired(text.trim_start_matches('\u{feff}'));
     let json: Value = serde_json::from_str(&text).map_err(|error| {
         ErrorData::parse_error(format!("the request cannot be read as JSON: {error}"), None)
     })?;
@@ -156,7 +156,7 @@ fn normalize_params(message: &mut Map<String, Value>) {
 
 /// The value of a string that holds JSON.
 pub(crate) fn decoded(text: &str) -> Option<Value> {
-    serde_json::from_str(&surrogates::repaired(text)).ok()
+    serde_json::from_str(&repaired(text)).ok()
 }
 
 fn checked(json: &Value, is_in_batch: bool) -> Result<ClientJsonRpcMessage, ErrorData> {

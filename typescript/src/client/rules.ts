@@ -31,7 +31,7 @@ const IDEMPOTENT = names(`
 /** Another node may answer these sooner than one that has taken long. */
 const SHORT = names(`
   Cluster/ListNodes Cypher/Begin Edits/PutEdge Edits/Update History/Watch Lookup/Missing Memories/Associate
-  Memories/Dissociate Memories/Forget Memories/Get Memories/Neighbors Memories/Remember Memories/Strengthen`);
+  Memories/Dissociate Memories/Get Memories/Neighbors Memories/Remember Memories/Strengthen`);
 const LONG = names(`
   Cluster/Verify Consolidation/Consolidate Conversations/AddMessages Cypher/Commit Cypher/Query
   CypherStreams/StreamQuery Edits/UpdateMany Memories/Import Text/Add Text/Reembed`);

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::ensure;
 use axum::{Json, Router, routing::post};
 use engram_benches::report::Figure;
+use engram_cluster::seams::Seams;
 use engram_code::schema::hash_text;
-use engram_node::seams::Seams;
 use serde_json::{Value, json};
 
 use crate::Bench;

@@ -12,7 +12,7 @@ use engram_benches::report::Figure;
 use engram_client::types::{FindPathRequest, ReachesRequest};
 use engram_code::query::{CodeGraph, ImpactOptions};
 use engram_code::schema::relation::CALLS;
-use engram_node::harness::wait::until;
+use engram_demo::harness::wait::until;
 use futures::future::try_join_all;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

@@ -17,8 +17,8 @@ use clap::{Parser, ValueEnum, value_parser};
 use engram_benches::program::{self, Nodes};
 use engram_benches::report::{self, Figure};
 use engram_client::Client;
+use engram_cluster::seams::Seams;
 use engram_code::index::{CacheLocation, IndexOptions, Indexer, Report};
-use engram_node::seams::Seams;
 
 use self::corpus::Corpus;
 

@@ -5,7 +5,7 @@ use engram_benches::program::Nodes;
 use engram_benches::report::{Figure, median};
 use engram_benches::spaces::{self, timed};
 use engram_client::{SpaceClient, types as v1};
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 
 use crate::Args;
 use crate::device::{self, Device, idle};

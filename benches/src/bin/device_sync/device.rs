@@ -7,8 +7,8 @@ use engram_benches::processor;
 use engram_benches::program::Nodes;
 use engram_benches::spaces::{self, LIMIT};
 use engram_client::{Registration, SpaceClient, types as v1};
-use engram_node::local::Local;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_node::Local;
 use tempfile::TempDir;
 
 use crate::workload::DIMENSION;

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum, value_parser};
 use engram_benches::program;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 
 /// Measures device sync and prints each figure beside its target.
 #[derive(Debug, Parser)]

@@ -9,7 +9,7 @@ use engram_benches::program::Nodes;
 use engram_benches::report::Figure;
 use engram_benches::spaces;
 use engram_client::types as v1;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 use tokio::net::TcpListener;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engram_client::types::{self as v1, property_value};
+use engram_client::types as v1;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::Serialize;
@@ -32,8 +32,8 @@ pub struct Row {
 impl Row {
     pub fn memory(&self) -> v1::Memory {
         let property = |(name, text): (&&str, &String)| {
-            let value = Some(property_value::Value::Text(text.clone()));
-            ((*name).to_owned(), v1::PropertyValue { value })
+            let kind = Some(v1::value::Kind::Text(text.clone()));
+            ((*name).to_owned(), v1::Value { kind })
         };
         v1::Memory {
             id: self.id.clone(),

@@ -6,7 +6,7 @@ use engram_benches::program::Nodes;
 use engram_benches::report::{Figure, median};
 use engram_benches::spaces::{self, BATCH, LIMIT, timed};
 use engram_client::{Client, SpaceClient, types as v1};
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 
 use crate::{Args, Part};
 
@@ -41,12 +41,17 @@ async fn fill(nodes: &Nodes, name: &str, memories: u64, seams: &Seams) -> anyhow
     let space = spaces::create(nodes, spaces::settings(name), seams).await?;
     let mut id = [0; 16];
     seams.entropy.fill(&mut id);
-    let mut load = space.bulk_load(id).await?;
+    let offer = v1::LoadOffer {
+        id: id.to_vec().into(),
+        ..Default::default()
+    };
+    let mut load = space.importer();
+    load.offer(offer).await?;
     for first in (0..memories).step_by(BATCH) {
         let batch = (first..memories).take(BATCH).map(|it| memory(it, "load"));
         load.send(batch.collect(), Vec::new()).await?;
     }
-    let partitions = load.finish(|_| {}).await?.partitions;
+    let partitions = load.commit(|_| {}).await?;
     let failed = partitions.iter().find(|it| !it.failure.is_empty());
     ensure!(failed.is_none(), "the load failed: {failed:?}");
     spaces::settle(&nodes.client, name, seams).await?;

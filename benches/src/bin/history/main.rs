@@ -12,7 +12,7 @@ use anyhow::ensure;
 use clap::{Parser, ValueEnum, value_parser};
 use engram_benches::program::{self, Nodes};
 use engram_benches::report::Figure;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 
 /// Measures history and prints each figure beside its target.
 #[derive(Debug, Parser)]

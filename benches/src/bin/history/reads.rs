@@ -10,8 +10,8 @@ use engram_benches::program::Nodes;
 use engram_benches::report::{Figure, median};
 use engram_benches::spaces::{self, LIMIT, timed};
 use engram_client::{SpaceClient, types as v1};
-use engram_node::cli::bulk::npy::NpyReader;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_import_export::formats::npy::NpyReader;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

@@ -6,7 +6,8 @@ use engram_benches::program::Nodes;
 use engram_benches::report::{Figure, median};
 use engram_benches::spaces::{self, BATCH, stored};
 use engram_client::{SpaceClient, types as v1};
-use engram_node::seams::{Clock, Seams};
+use engram_cluster::seams::Clock;
+use engram_cluster::seams::Seams;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::Args;

@@ -56,7 +56,7 @@ fn open(shape: IndexShape, rows: &Table, links: Option<&[u8]>) -> Result<Rebuilt
         generations,
         &mut vectors,
         &mut std::iter::empty(),
-        links,
+        (links, None),
     )?)
 }
 

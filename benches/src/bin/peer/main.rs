@@ -18,9 +18,9 @@ use engram_benches::clients::{Load, load};
 use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::{etcd, program};
 use engram_client::{Client, types as v1};
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 use serde::Serialize;
 
 const SPACE: &str = "writes";

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use engram_api::tokens::{self, Role};
 use engram_benches::latency::Latencies;
 use engram_benches::report::{self, Figure};
 use engram_client::{Client, SpaceClient, types as v1};
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::seams::Seams;
-use engram_node::security::{Role, tokens};
+use engram_cluster::seams::Seams;
+use engram_demo::harness::processes::{Fate, LocalCluster};
 
 use super::{Args, LIMIT, all_alive, load};
 

@@ -6,7 +6,7 @@ use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::program::Nodes;
 use engram_benches::report::Figure;
 use engram_client::SpaceClient;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 
 use crate::data::{RESULTS, WordNet, spread};
 use crate::{Args, spent, start};

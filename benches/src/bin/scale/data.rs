@@ -9,9 +9,9 @@ use anyhow::{Context as _, ensure};
 use engram_benches::program::Nodes;
 use engram_benches::{rmat, spaces};
 use engram_client::{SpaceClient, types as v1};
-use engram_node::cli::bulk::npy::NpyReader;
-use engram_node::harness::wait::until;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_demo::harness::wait::until;
+use engram_import_export::formats::npy::NpyReader;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

@@ -11,7 +11,7 @@ use anyhow::Context as _;
 use clap::{Parser, ValueEnum};
 use engram_benches::processor::seconds_of;
 use engram_benches::program::{self, Nodes};
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 
 use crate::data::WordNet;
 

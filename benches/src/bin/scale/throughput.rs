@@ -9,8 +9,8 @@ use engram_benches::program::Nodes;
 use engram_benches::report::Figure;
 use engram_benches::{rmat, spaces};
 use engram_client::{SpaceClient, types as v1};
-use engram_node::harness::wait::until;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
+use engram_demo::harness::wait::until;
 
 use crate::data::{Graph, WordNet, spread};
 use crate::shares::Shares;

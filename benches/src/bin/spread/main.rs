@@ -24,7 +24,7 @@ use engram_core::spread::{
     Activation, Adjacency, Alone, ChangedVertices, Crew, ONE, OutEdge, Projected, Projection,
     SpreadParameters, activate,
 };
-use engram_core::types::{Decay, EdgeContext, MemoryHash, MemoryId, SlotRange};
+use engram_core::types::{Decay, EdgeContext, MemoryHash, MemoryId};
 use serde_json::{Value, json};
 
 use crate::crew::Threads;
@@ -200,7 +200,6 @@ fn measure(name: &str, graph: &Graph, args: &Args) -> Result<Value> {
     let arrays = Arrays(Arc::new(Projected {
         graph: Arc::new(projection),
         changed: ChangedVertices::default(),
-        slots: SlotRange::ALL,
         decay: Decay::None,
         now_millis: 0,
         filtered: false,

@@ -428,21 +428,6 @@ impl World<Real> {
         }
         (state, context)
     }
-
-    /// All operations that any of these replicas has seen.
-    pub(super) fn seen_by(&self, replicas: &[usize]) -> (Vec<Entry>, Vec<OverlayDelta>) {
-        let applied = replicas
-            .iter()
-            .map(|index| self.replicas[*index].applied)
-            .max();
-        let deltas = replicas
-            .iter()
-            .flat_map(|index| &self.replicas[*index].deliveries);
-        (
-            self.log[..applied.unwrap_or(0)].to_vec(),
-            deltas.cloned().collect(),
-        )
-    }
 }
 
 proptest! {

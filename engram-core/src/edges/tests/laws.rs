@@ -1,45 +1,14 @@
-//! The laws of join, on states that histories lead to.
+//! Digests and decoding, on states that histories lead to.
 
 use proptest::prelude::*;
 
-use super::super::state::EdgeState;
 use super::super::{digest, record};
-use super::history::{Real, World, actions, sums};
-use super::oracle::declared;
+use super::history::{Real, World, actions};
 use crate::cases::cases;
-use crate::types::{EdgeContext, EdgeKey, MemoryHash, Relation};
-
-type View = (EdgeState, EdgeContext);
-
-fn join((left, left_context): &View, (right, right_context): &View) -> View {
-    let (mut state, mut context) = (left.clone(), left_context.clone());
-    state.join(left_context, right, right_context);
-    context.join(right_context);
-    (state, context)
-}
+use crate::types::{EdgeKey, MemoryHash, Relation};
 
 proptest! {
     #![proptest_config(cases(2_000))]
-
-    #[test]
-    fn join_is_a_least_upper_bound(actions in actions(true)) {
-        let world = World::<Real>::run_without_settling(&actions);
-        let [a, b, c] = [0, 1, 2].map(|replica| world.view(replica));
-        let ab = join(&a, &b);
-        prop_assert_eq!(&ab, &join(&b, &a), "commutative");
-        prop_assert_eq!(join(&ab, &c), join(&a, &join(&b, &c)), "associative");
-        prop_assert_eq!(&join(&a, &a), &a, "idempotent");
-        prop_assert_eq!(&join(&ab, &b), &ab, "absorptive");
-        prop_assert_eq!(&join(&b, &ab), &ab, "absorptive");
-    }
-
-    #[test]
-    fn joined_views_have_the_value_of_all_that_was_seen(actions in actions(false)) {
-        let world = World::<Real>::run_without_settling(&actions);
-        let joined = join(&join(&world.view(2), &world.view(0)), &world.view(1));
-        let (log, overlay) = world.seen_by(&[0, 1, 2]);
-        prop_assert_eq!(sums(joined.0.value()), declared(&log, &overlay));
-    }
 
     #[test]
     fn equal_states_have_equal_digests_and_others_do_not(actions in actions(true)) {
@@ -49,13 +18,10 @@ proptest! {
             to: MemoryHash([2; 16]),
             relation: Relation::new("r").expect("a valid relation"),
         };
-        let [a, b, c] = [0, 1, 2].map(|replica| world.view(replica));
-        let one = join(&join(&a, &b), &c).0;
-        let two = join(&c, &join(&b, &a)).0;
-        prop_assert_eq!(digest(&key, &one), digest(&key, &two));
+        let [a, b] = [0, 1].map(|replica| world.view(replica));
         prop_assert_eq!(digest(&key, &a.0) == digest(&key, &b.0), a.0 == b.0);
         let other = EdgeKey { to: MemoryHash([3; 16]), ..key.clone() };
-        prop_assert_ne!(digest(&key, &one), digest(&other, &one));
+        prop_assert_ne!(digest(&key, &a.0), digest(&other, &a.0));
     }
 
     #[test]

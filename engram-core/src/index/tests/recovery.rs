@@ -387,7 +387,7 @@ fn state_with_holes_is_refused() {
             generations,
             &mut vectors,
             &mut std::iter::empty(),
-            None,
+            (None, None),
         )
         .err()
     };
@@ -421,7 +421,7 @@ fn state_with_holes_is_refused() {
         generations,
         &mut failing,
         &mut std::iter::empty(),
-        None,
+        (None, None),
     );
     assert!(matches!(failed.err(), Some(RebuildError::Source(_))));
 }

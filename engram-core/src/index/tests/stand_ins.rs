@@ -26,8 +26,7 @@ fn restart(
         partition.generations.clone(),
         (snapshot, Some(&stored.0[..])),
     );
-    let rebuilt =
-        PartitionIndex::rebuild_with(shape, generations, &mut vectors, &mut deaths, links);
+    let rebuilt = PartitionIndex::rebuild(shape, generations, &mut vectors, &mut deaths, links);
     let Rebuilt { index, snapshot } = rebuilt.expect("the state of a partition");
     partition.index = index;
     snapshot

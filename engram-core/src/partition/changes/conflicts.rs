@@ -27,7 +27,7 @@ struct Collector {
 }
 
 impl ChangeSet {
-    pub fn conflict_keys(&self) -> WriteKeys {
+    pub(crate) fn conflict_keys(&self) -> WriteKeys {
         let mut collector = Collector::default();
         let (mut memories, mut edges) = (self.indexed.attributes.iter(), self.changed_edge_keys());
         let by_record = std::iter::from_fn(|| {
@@ -109,7 +109,7 @@ impl Collector {
         let [old, new] = (properties.map_or([None; 2], |it| [it.before(), it.now()]))
             .map(|it| it.unwrap_or(&none));
         // Folding changes records, but nothing that readers see.
-        if before == after && old.has_values_of(new, Release::FOURTH) {
+        if before == after && old.has_values_of(new, Release::CURRENT) {
             return;
         }
         let Some(record) = records[0].or(records[1]) else {

@@ -58,7 +58,7 @@ impl<V> EdgeMap<V> {
         Some(&mut self.entries[at].1)
     }
 
-    pub fn get_or_load<E>(
+    pub(crate) fn get_or_load<E>(
         &mut self,
         key: &EdgeKey,
         load: impl FnOnce() -> Result<V, E>,
@@ -91,7 +91,7 @@ impl<V> EdgeMap<V> {
         self.iter().map(|it| it.1)
     }
 
-    pub fn keys_from(&self, first: EdgeKey) -> impl Iterator<Item = &EdgeKey> {
+    pub(crate) fn keys_from(&self, first: EdgeKey) -> impl Iterator<Item = &EdgeKey> {
         let start = self.ascending().partition_point(|it| it.0 < first);
         let late = self.late.range(first..).map(|it| it.1);
         self.merged(&self.ascending()[start..], late).map(|it| it.0)

@@ -51,6 +51,8 @@ pub struct ChangeSet {
     pub is_commit: bool,
     /// The writer that the change feed shows for a transaction across partitions, and when the transaction began.
     pub transaction: Option<(ClientId, u64)>,
+    /// The command applies a piece of a large transaction.
+    pub is_piece: bool,
     pub announces_id_properties: bool,
     /// The directory of unique values, if the command has changed it.
     pub directory: Option<Arc<Directory>>,
@@ -111,7 +113,7 @@ pub struct Loading {
 
 impl ChangeSet {
     /// Notes who writes and when. The commands of history and of sync do so themselves.
-    pub fn note_author(&mut self, command: &PartitionCommand) {
+    pub(crate) fn note_author(&mut self, command: &PartitionCommand) {
         if let Some(write) = command.write() {
             // A prepared write is dated by the command that commits it.
             (self.stamp, self.writer) = (self.stamp.max(write.stamp), write.client);
@@ -133,7 +135,7 @@ impl ChangeSet {
     }
 
     /// The memories that are changed, or whose history is erased.
-    pub fn changed_memories(&self) -> BTreeSet<MemoryHash> {
+    pub(crate) fn changed_memories(&self) -> BTreeSet<MemoryHash> {
         let changed = self.memories.iter().filter(|(_, it)| it.is_changed());
         let purged = self.purged.iter().filter_map(|subject| match subject {
             Subject::Memory(hash) => Some(*hash),
@@ -179,12 +181,12 @@ impl ChangeSet {
     }
 
     /// A memory that the command has read, as it was stored.
-    pub fn memory_before(&self, hash: MemoryHash) -> Option<&MemoryRecord> {
+    pub(crate) fn memory_before(&self, hash: MemoryHash) -> Option<&MemoryRecord> {
         self.memories.get(&hash)?.before()
     }
 
     /// The same as the command has left it so far.
-    pub fn memory_now(&self, hash: MemoryHash) -> Option<&MemoryRecord> {
+    pub(crate) fn memory_now(&self, hash: MemoryHash) -> Option<&MemoryRecord> {
         self.memories.get(&hash)?.now()
     }
 
@@ -219,7 +221,7 @@ impl ChangeSet {
     }
 
     /// The records of [`Self::subjects`], if the command has read both of each edge.
-    pub fn new_records(&self) -> Option<NewRecords<'_>> {
+    pub(crate) fn new_records(&self) -> Option<NewRecords<'_>> {
         if !self.edges.keys().eq(self.edge_properties.keys()) {
             return None;
         }
@@ -236,7 +238,7 @@ impl ChangeSet {
     }
 
     /// Memories that come, go, or whose out-edges change.
-    pub fn graph_sources(&self) -> impl Iterator<Item = MemoryHash> {
+    pub(crate) fn graph_sources(&self) -> impl Iterator<Item = MemoryHash> {
         let memories = self.memories.iter();
         let memories = memories.filter(|(_, it)| it.existed() != it.now().is_some());
         let sources = changed_keys(&self.edges).map(|key| key.from);
@@ -246,7 +248,7 @@ impl ChangeSet {
     }
 
     /// Memories to which an edge changes.
-    pub fn graph_targets(&self) -> impl Iterator<Item = MemoryHash> {
+    pub(crate) fn graph_targets(&self) -> impl Iterator<Item = MemoryHash> {
         changed_keys(&self.edges).map(|key| key.to)
     }
 }

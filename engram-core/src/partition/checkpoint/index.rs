@@ -67,7 +67,7 @@ impl RecordIndex for ColumnIndex {
 
 impl RecordIndex for DeclaredIndexes {
     fn replace_memory(&mut self, hash: MemoryHash, _: Records<'_>) {
-        self.note([Subject::Memory(hash)]);
+        self.note([Subject::Memory(hash)], None);
     }
 
     fn write(&self, writer: &mut Writer<'_>, saving: &Saving<'_>) -> io::Result<()> {

@@ -79,7 +79,7 @@ impl Journal {
         run: &[&ChangeSet],
         (partition, [before, after]): (PartitionId, [&StateRecord; 2]),
         (takes_notes, has_columns): (bool, bool),
-        batch: Option<&mut Batch>,
+        batch: &mut Batch,
     ) -> u64 {
         let mut changes = 0;
         for ChangeSet {
@@ -94,9 +94,9 @@ impl Journal {
             }
         }
         let (before, sequence, after) = (Digests::of(before), after.sequence, Digests::of(after));
-        let Some(batch) = batch.filter(|_| self.is_on && (before != after || changes > 0)) else {
+        if !self.is_on || before == after && changes == 0 {
             return changes;
-        };
+        }
         let attributes = run.iter().flat_map(|it| &it.indexed.attributes);
         let attributes = attributes.filter(|it| it.before != it.after);
         let notes = takes_notes.then(|| {
@@ -151,7 +151,7 @@ pub(super) fn replay(
             images.entry(hash).or_default().text.get_or_insert(before);
         }
         match &entry.subjects {
-            Some(subjects) => indexes.declared.note(subjects.iter().cloned()),
+            Some(subjects) => indexes.declared.note(subjects.iter().cloned(), None),
             None => indexes.declared.discard(),
         }
         match entry.subjects {

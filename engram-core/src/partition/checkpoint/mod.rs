@@ -6,7 +6,6 @@
 //! What must hold: when a replica checkpoints changes no digest and no answer. The store is durable up to the
 //! checkpoint before its manifest is written. A checkpoint holds nothing that was purged up to its `clean_upto`.
 
-pub(super) mod cache;
 mod index;
 pub(super) mod journal;
 pub(super) mod records;
@@ -40,7 +39,6 @@ const EDGES_PER_CHANGE: u64 = 8;
 
 /// Why a checkpoint was not written. The partition goes on without it.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum CheckpointError {
     #[error("writing a checkpoint file: {0}")]
     Io(#[from] io::Error),
@@ -163,7 +161,6 @@ impl Partition {
     }
 
     /// The size of the vector index's files.
-    #[doc(hidden)]
     #[must_use]
     pub fn vector_file_bytes(&self) -> u64 {
         let saved = self.checkpoints.saved.lock();
@@ -171,7 +168,6 @@ impl Partition {
     }
 
     /// Says whether those files fit into memory. If so, the system keeps them there while other files pass through.
-    #[doc(hidden)]
     pub fn keep_vector_files(&self, do_fit: bool) {
         let saved = self.checkpoints.saved.lock();
         (saved.vector_segments.iter()).for_each(|segment| segment.set_kept(do_fit));

@@ -19,7 +19,6 @@ use crate::types::PartitionId;
 
 /// When the checksums of a checkpoint are verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Verify {
     AtFirstUse,
     /// While the partition opens, so that a damaged index is rebuilt then.

@@ -10,7 +10,7 @@ use crate::storage::StorageError;
 use crate::types::{ClientId, Hlc};
 
 impl Step<'_> {
-    pub fn apply_sync(
+    pub(crate) fn apply_sync(
         &mut self,
         stamp: Hlc,
         command: &SyncCommand,

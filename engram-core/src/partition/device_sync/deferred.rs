@@ -10,9 +10,10 @@ use super::tracking::derivation;
 use crate::derivation::Derivation;
 use crate::device_sync::{EdgeOp, Fate, Fates, Reconciled, Seen, Stream, VersionVector};
 use crate::keys::device_sync as keys;
+use crate::migrate::Rule;
 use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
-use crate::types::{MemoryHash, Release};
+use crate::types::MemoryHash;
 
 pub fn is_deferred(op: &EdgeOp) -> bool {
     defers(op.id.stream)
@@ -35,7 +36,10 @@ impl Syncing<'_, '_> {
     /// Whether the command forgets a memory that the hub has, without purging it.
     pub fn defers_removals(&mut self, hash: MemoryHash) -> Result<bool, StorageError> {
         let changes = &self.step.changes;
-        if self.step.release < Release::THIRD || !changes.removes(hash) || changes.purges(hash) {
+        if !Rule::DeferredRemovals.holds_in(self.step.release)
+            || !changes.removes(hash)
+            || changes.purges(hash)
+        {
             return Ok(false);
         }
         // The links of a later chunk follow from its text, and would keep its names from a purge.
@@ -62,7 +66,9 @@ impl Syncing<'_, '_> {
         reconciled: &Reconciled,
     ) -> Result<(), StorageError> {
         let edit_wins = match reconciled {
-            _ if exists.0 == exists.1 || self.step.release < Release::THIRD => Some(false),
+            _ if exists.0 == exists.1 || !Rule::DeferredRemovals.holds_in(self.step.release) => {
+                Some(false)
+            }
             Reconciled::Open(_) => None,
             Reconciled::Merged {
                 image,

@@ -16,10 +16,11 @@ use crate::device_sync::{
 };
 use crate::history::{EdgeConflict, EdgeImage, Policy, Subject};
 use crate::keys::device_sync as keys;
+use crate::migrate::Rule;
 use crate::partition::changes::ChangedEdge;
 use crate::partition::records::read;
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::{EdgeKey, Hlc, MemoryHash, PartitionId, Release, values_bytes};
+use crate::types::{EdgeKey, Hlc, MemoryHash, PartitionId, values_bytes};
 
 impl EdgeConflictRecord {
     fn between(&self, ours: Option<EdgeImage>, theirs: Option<EdgeImage>) -> EdgeConflict {
@@ -43,7 +44,7 @@ impl Syncing<'_, '_> {
         has_lost_evidence: bool,
     ) -> Option<EdgeBase> {
         let (key, changes) = (&record.shared.key, &self.step.changes);
-        if self.step.release < Release::FIFTH
+        if !Rule::EdgeBases.holds_in(self.step.release)
             || self.settings.role == Role::Hub
             || changes.purges(key.from)
             || changes.purges(key.to)

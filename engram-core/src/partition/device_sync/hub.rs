@@ -9,9 +9,9 @@ use crate::device_sync::{
 };
 use crate::keys::device_sync as keys;
 use crate::limits::DEVICES_MAX;
+use crate::migrate::Rule;
 use crate::planted;
 use crate::storage::StorageError;
-use crate::types::Release;
 
 impl Syncing<'_, '_> {
     pub fn check_in(&mut self, call: &CheckIn) -> Result<SyncOutcome, StorageError> {
@@ -133,7 +133,7 @@ impl Syncing<'_, '_> {
             }
         };
         let (before, tick) = (record.shared.tick, self.tick());
-        if self.step.release < Release::THIRD {
+        if !Rule::PartialEdgeOps.holds_in(self.step.release) {
             record.shared.apply_whole(op, tick);
         } else if !record.shared.accept(op, tick) {
             return Ok(());

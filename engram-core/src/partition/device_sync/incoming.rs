@@ -14,10 +14,11 @@ use crate::derivation::is_name_id;
 use crate::device_sync::{EdgeOp, Fate, Fates, Ruling, Stream, Undecided};
 use crate::keys::device_sync as keys;
 use crate::limits::sync_page_items_max;
+use crate::migrate::Rule;
 use crate::partition::Partition;
 use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
-use crate::types::{EdgeKey, MemoryHash, MemoryId, Release};
+use crate::types::{EdgeKey, MemoryHash, MemoryId};
 
 const FORGET_HOLDS: Fates = Fates {
     removals: Fate::Released,
@@ -38,7 +39,7 @@ impl Syncing<'_, '_> {
     /// Whether the command removes the edge because its target is forgotten, and neither end is purged.
     pub fn is_detached(&self, key: &EdgeKey, to: &MemoryId) -> bool {
         let changes = &self.step.changes;
-        self.step.release >= Release::FOURTH
+        Rule::IncomingEdges.holds_in(self.step.release)
             && (changes.removes(key.to) || self.detached.contains(&key.to))
             && !changes.purges(key.from)
             && !changes.purges(key.to)
@@ -117,7 +118,7 @@ impl Syncing<'_, '_> {
 
     /// The source of some edges is gone for good, so no decision on their targets brings them back.
     pub fn follow_lost_source(&mut self, source: MemoryHash) -> Result<(), StorageError> {
-        if self.step.release < Release::FOURTH || self.settings.pending_edges == 0 {
+        if !Rule::IncomingEdges.holds_in(self.step.release) || self.settings.pending_edges == 0 {
             return Ok(());
         }
         for record in self.out_edge_records(source)? {
@@ -143,7 +144,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn undecided(&self, after: Option<MemoryHash>) -> Result<Vec<Undecided>, StorageError> {
         let (view, mut page) = (self.view(), Vec::<Undecided>::new());
         let range = keys::incoming_ops_after(self.id, after);
@@ -165,7 +165,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn fates(&self, memories: &[MemoryHash]) -> Result<Vec<Fates>, StorageError> {
         let reader = &*self.view().reader;
         let settings: Settings = stored(reader, &keys::settings(self.id))?.unwrap_or_default();

@@ -24,7 +24,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn sync_versions(
         &self,
         memories: &[MemoryHash],

@@ -15,10 +15,11 @@ use crate::device_sync::{
 };
 use crate::history::{MemoryImage, Policy};
 use crate::keys::device_sync as keys;
+use crate::migrate::Rule;
 use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
 use crate::transaction::is_schema;
-use crate::types::{MemoryHash, Release};
+use crate::types::MemoryHash;
 
 /// The hub's version of a memory, with its whole image.
 struct Theirs {
@@ -214,10 +215,10 @@ impl Syncing<'_, '_> {
         let image = ours.or(theirs.image.as_ref());
         // Without the common version, a definition that one side has dropped looks like one that the other has created.
         // Only a person may then choose a side. A standing rule keeps the definitions of both, so no constraint is lost.
-        let is_unclear = self.step.release >= Release::FIFTH
+        let is_unclear = Rule::SchemaAncestors.holds_in(self.step.release)
             && matches!(ancestor, Ancestor::Unknown)
             && (open.is_some() || policy.rules.is_empty());
-        if self.step.release >= Release::FOURTH
+        if Rule::SchemaMerges.holds_in(self.step.release)
             && !is_unclear
             && image.is_some_and(|it| is_schema(&it.memory))
         {

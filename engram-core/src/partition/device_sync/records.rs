@@ -163,7 +163,7 @@ pub struct Room {
 }
 
 impl Room {
-    pub fn of_share(shares: usize) -> Self {
+    pub(crate) fn of_share(shares: usize) -> Self {
         let share = |whole: usize| whole.div_ceil(shares.max(1));
         Self {
             items: share(sync_page_items_max()),
@@ -176,7 +176,7 @@ impl Room {
     }
 
     /// For an entry that is looked at but not sent, which takes far less time.
-    pub fn take_skipped(&mut self) {
+    pub(crate) fn take_skipped(&mut self) {
         self.bytes = self.bytes.saturating_sub(SKIPPED_BYTES);
     }
 
@@ -247,12 +247,12 @@ pub fn memory_image(
 
 impl Unsynced {
     /// Whether the common version is unknown, or was written before this time.
-    pub fn may_begin_before(&self, millis: u64) -> bool {
+    pub(crate) fn may_begin_before(&self, millis: u64) -> bool {
         (self.image.as_ref()).is_none_or(|it| it.updated_millis() < millis)
     }
 
     /// Drops the common version if a purge of earlier versions has erased it.
-    pub fn drop_base_before(&mut self, millis: u64) {
+    pub(crate) fn drop_base_before(&mut self, millis: u64) {
         let erased = self.image.take_if(|it| it.updated_millis() < millis);
         self.is_unknown |= erased.is_some();
     }

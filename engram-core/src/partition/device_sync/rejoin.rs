@@ -13,12 +13,13 @@ use crate::device_sync::{
 };
 use crate::keys::{self as all_keys, device_sync as keys};
 use crate::limits::DEVICES_MAX;
+use crate::migrate::Rule;
 use crate::partition::Partition;
 use crate::partition::records::read;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
 use crate::transaction::{is_schema, schema_hash};
-use crate::types::{MemoryHash, PartitionId, Release};
+use crate::types::{MemoryHash, PartitionId};
 
 /// The token of a restored device. No check-in has it, so the device compares its state with the hub's.
 const RESTORED_TOKEN: u64 = u64::MAX;
@@ -58,10 +59,10 @@ impl Syncing<'_, '_> {
         hub: &Version,
         horizon: Tick,
     ) -> Result<Standing, StorageError> {
-        if self.step.release < Release::FOURTH {
+        if !Rule::SchemaMerges.holds_in(self.step.release) {
             return Ok(known.standing(hub, horizon));
         }
-        if self.step.release >= Release::FIFTH {
+        if Rule::SchemaAncestors.holds_in(self.step.release) {
             return Ok(known.standing_by_descent(hub, horizon, Standing::Diverged));
         }
         let is_schema = known.hash == schema_hash(None)
@@ -218,7 +219,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn sync_records(
         &self,
         after: &[u8],
@@ -273,7 +273,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn backup_tick(&self) -> Result<Tick, StorageError> {
         let tick = stored(
             &*self.view().reader,

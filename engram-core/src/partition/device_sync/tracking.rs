@@ -9,13 +9,14 @@ use crate::derivation::Derivation;
 use crate::device_sync::{Addition, DeviceId, Image, Seen, SharedEdge, Stream, TICK_MAX, Version};
 use crate::history::{MemoryImage, Subject};
 use crate::keys::device_sync as keys;
+use crate::migrate::Rule;
 use crate::partition::changes::ChangedEdge;
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::storage::StorageError;
 use crate::text::document::PROPERTY;
 use crate::transaction::is_schema_copy;
-use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, Memory, MemoryHash, MemoryId, Release};
+use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, Memory, MemoryHash, MemoryId};
 
 impl ChangedEdge {
     /// Takes the properties that the edge has lost out of `before`, and says whether there were any.
@@ -31,7 +32,7 @@ impl ChangedEdge {
 
 impl Step<'_> {
     /// To be called once, after the command's operations.
-    pub fn track_changes(&mut self, command: &PartitionCommand) -> Result<(), StorageError> {
+    pub(crate) fn track_changes(&mut self, command: &PartitionCommand) -> Result<(), StorageError> {
         // Folding changes no sums, and a command of sync keeps its own records.
         let is_exempt = matches!(
             command,
@@ -143,7 +144,7 @@ pub fn has_same_body(one: Option<&MemoryImage>, other: Option<&MemoryImage>) -> 
 
 impl Syncing<'_, '_> {
     pub fn is_derived(&self, image: &MemoryImage) -> bool {
-        self.step.release >= Release::THIRD && derivation(&image.memory).is_some()
+        Rule::DerivedMemories.holds_in(self.step.release) && derivation(&image.memory).is_some()
     }
 
     /// The expiry of a synced memory is no change of the device's. The hub has its own sweep.
@@ -193,7 +194,7 @@ impl Syncing<'_, '_> {
             (None, None) => return Ok(()),
         };
         let is_unnamed = is_purge && purged.is_none() && before.is_none();
-        if is_unnamed && !is_hub && self.step.release >= Release::THIRD {
+        if is_unnamed && !is_hub && Rule::LocalPurges.holds_in(self.step.release) {
             return self.purge_locally(hash, record);
         }
         record.is_outside = false;
@@ -284,7 +285,8 @@ impl Syncing<'_, '_> {
         let base = self.base_of(&record, images, change.has_lost_evidence);
         let is_new = change.before.is_none();
         // Lost properties are a change of their own. Two sides that each added the evidence again would double it.
-        let has_lost_keys = self.step.release >= Release::THIRD && change.drop_lost_keys();
+        let has_lost_keys =
+            Rule::LostProperties.holds_in(self.step.release) && change.drop_lost_keys();
         let images = (change.before.as_ref(), change.after.as_ref());
         let (is_reset, addition) =
             Addition::between(images, change.has_lost_evidence, from.clone());

@@ -20,7 +20,6 @@ fn check_of(sequence: Sequence, writer: ClientId) -> u16 {
 impl Partition {
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn anchor(&self, position: Position) -> Result<Anchored, StorageError> {
         let (timeline, reached) = (self.view().timeline(), position.reached());
         let settings = &timeline.settings;

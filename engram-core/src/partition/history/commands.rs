@@ -152,9 +152,6 @@ impl Partition {
                 step.unpin(*pin)?;
                 Ok(HistoryOutcome::Done)
             }
-            HistoryCommand::SetCodes { .. } | HistoryCommand::Internal(_) => {
-                unreachable!("it is applied as an internal command")
-            }
             HistoryCommand::Merge(spec) => step.merge_page(&self.store.view(), spec),
             HistoryCommand::DropEdges(spec) => step.drop_edges(&self.store.view(), spec),
             HistoryCommand::Announce(spec, memories) => {

@@ -172,7 +172,7 @@ fn compare(
 
 impl Timeline {
     /// The id of an edge's source, as a change after a command named it.
-    pub fn source_id(
+    pub(crate) fn source_id(
         &self,
         key: &EdgeKey,
         after: Sequence,

@@ -84,7 +84,7 @@ impl Step<'_> {
 
     /// Erases the history of edges that point to the targets and are removed, up to `limit` of them.
     /// Returns their number, and whether that was all.
-    pub fn erase_in_edges(
+    pub(crate) fn erase_in_edges(
         &mut self,
         targets: &BTreeSet<MemoryHash>,
         removed_now: &[EdgeKey],

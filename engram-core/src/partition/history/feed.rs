@@ -212,7 +212,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn former_semantics(
         &self,
         filter: &Filter,
@@ -260,7 +259,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn purged_in_history(
         &self,
         memories: &[MemoryHash],
@@ -362,7 +360,7 @@ impl Timeline {
     }
 
     /// The id of a memory that exists or is in history.
-    pub fn any_id(&self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
+    pub(crate) fn any_id(&self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
         if let Some(memory) = self.stored(hash, LATEST)? {
             return Ok(Some(memory.id));
         }

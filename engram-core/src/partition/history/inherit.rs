@@ -105,7 +105,9 @@ impl Inheritance {
 
     fn note_edge(&mut self, key: &EdgeKey) {
         self.indexes.columns.note([Subject::Edge(key.clone())]);
-        self.indexes.declared.note([Subject::Edge(key.clone())]);
+        self.indexes
+            .declared
+            .note([Subject::Edge(key.clone())], None);
         self.indexes.graph.note([key.from], self.state.sequence);
         self.indexes
             .graph

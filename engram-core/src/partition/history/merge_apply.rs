@@ -10,11 +10,12 @@ use crate::history::{
     Subject,
 };
 use crate::keys;
+use crate::migrate::Rule;
 use crate::partition::records::history::{Entry, MergedMark};
 use crate::partition::writes::step::Step;
 use crate::planted;
 use crate::storage::{Reader, StorageError};
-use crate::types::{EdgeKey, MemoryHash, Release};
+use crate::types::{EdgeKey, MemoryHash};
 
 /// Entries of the source's change log that one command looks at.
 const ENTRIES_PER_MERGE_MAX: planted::Limit = planted::limit(256, 3);
@@ -132,7 +133,8 @@ impl Step<'_> {
                         progress.edges += self.revive_edges(merger, *hash, done)?;
                     }
                     self.write_merged_memory(*hash, image)?;
-                    let is_counted = !decision.is_schema || self.release < Release::FOURTH;
+                    let is_counted =
+                        !decision.is_schema || !Rule::SchemaMerges.holds_in(self.release);
                     progress.memories += u64::from(is_counted);
                 }
             }

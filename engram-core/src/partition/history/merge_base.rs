@@ -20,7 +20,6 @@ const OWNER_BITS: PinId = PinId::MAX >> 2;
 
 /// A point that a restore pins in a branch and in its parent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RestorePin {
     /// The side has the state of the merge base.
     Base,
@@ -63,7 +62,7 @@ pub struct MergedSide {
 }
 
 impl Timeline {
-    pub fn restore_pin(&self, fork: Fork, pin: RestorePin) -> Option<Sequence> {
+    pub(crate) fn restore_pin(&self, fork: Fork, pin: RestorePin) -> Option<Sequence> {
         let pin = match self.partition == fork.parent {
             true => pin.in_parent(fork.pin),
             false => pin.in_branch(),
@@ -72,7 +71,7 @@ impl Timeline {
     }
 
     /// Where both sides had the same state, before any merge that has left marks.
-    pub fn common_point(&self, fork: Fork) -> Sequence {
+    pub(crate) fn common_point(&self, fork: Fork) -> Sequence {
         self.restore_pin(fork, RestorePin::Base).unwrap_or(fork.at)
     }
 

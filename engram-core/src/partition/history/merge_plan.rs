@@ -43,7 +43,6 @@ pub struct PlanPage {
 }
 
 /// What a page of a merge would add to its target, and take away.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MergeGrowth {
     pub created: u64,
@@ -69,7 +68,6 @@ impl Partition {
     ///
     /// # Errors
     /// As [`Self::plan_merge`].
-    #[doc(hidden)]
     pub fn merge_growth(
         &self,
         spec: &MergeSpec,
@@ -179,7 +177,6 @@ impl Partition {
     ///
     /// # Errors
     /// As [`Self::plan_merge`].
-    #[doc(hidden)]
     pub fn resolved_conflicts(
         &self,
         spec: &MergeSpec,

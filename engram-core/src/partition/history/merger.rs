@@ -12,6 +12,7 @@ use crate::history::{
     Origin, OwnEvidence, Position, Side, Subject, merge_edge_properties, merge_memory,
 };
 use crate::keys;
+use crate::migrate::Rule;
 use crate::partition::records::history::MergedMark;
 use crate::partition::records::read;
 use crate::planted;
@@ -114,7 +115,7 @@ impl<'a> Merger<'a> {
             after,
             until,
             fork,
-            release: Release::FIFTH,
+            release: Release::CURRENT,
             scope: spec.policy.scope(),
         })
     }
@@ -277,7 +278,11 @@ impl<'a> Merger<'a> {
     }
 
     /// What the target did to an edge that the source had not seen at `until`.
-    pub fn our_evidence(&self, fork: Fork, key: &EdgeKey) -> Result<OwnEvidence, StorageError> {
+    pub(crate) fn our_evidence(
+        &self,
+        fork: Fork,
+        key: &EdgeKey,
+    ) -> Result<OwnEvidence, StorageError> {
         let back = self.marks(fork, &Subject::Edge(key.clone()))?.into_theirs;
         let seen = back
             .filter(|back| back.target <= self.until)
@@ -287,12 +292,15 @@ impl<'a> Merger<'a> {
 
     /// The out-edges that come back with a memory which the merge writes, if the target had forgotten it:
     /// the source's, with what the target has added since.
-    pub fn revived_edges(
+    pub(crate) fn revived_edges(
         &self,
         hash: MemoryHash,
     ) -> Result<Vec<(EdgeKey, EdgeWrite)>, StorageError> {
         let (ours, mut writes) = (&self.ours, Vec::new());
-        let Some(fork) = self.fork.filter(|_| self.release >= Release::THIRD) else {
+        let Some(fork) = self
+            .fork
+            .filter(|_| Rule::RevivedEdges.holds_in(self.release))
+        else {
             return Ok(writes);
         };
         if ours.record(hash, ours.sequence)?.is_some()
@@ -328,7 +336,7 @@ impl<'a> Merger<'a> {
         Ok(self.edge_with_conflict(key)?.0)
     }
 
-    pub fn edge_with_conflict(
+    pub(crate) fn edge_with_conflict(
         &self,
         key: &EdgeKey,
     ) -> Result<(EdgeDecision, Option<EdgeConflict>), StorageError> {
@@ -356,7 +364,7 @@ impl<'a> Merger<'a> {
             writers: [None; 2],
         };
         let decision = self.by_evidence(fork, &edge, merged)?;
-        if self.release < Release::FIFTH
+        if !Rule::EdgeBases.holds_in(self.release)
             || merged >= self.until
             || matches!(decision, EdgeDecision::Wait)
             || self.follows_source(&edge, merged)?
@@ -420,7 +428,7 @@ impl<'a> Merger<'a> {
         let changes = own.added.is_some() || own.is_reset && ours.is_some();
         if !changes {
             return Ok(
-                match self.release >= Release::THIRD && merged < self.until {
+                match Rule::EdgePropertyMerges.holds_in(self.release) && merged < self.until {
                     true => edited(from, &[base, ours, theirs]),
                     false => EdgeDecision::Keep,
                 },
@@ -441,7 +449,7 @@ impl<'a> Merger<'a> {
             }
             added = OwnEvidence::sum(added, unseen.added.filter(|_| ours.is_some()));
         }
-        let has_base = !is_anew || self.release < Release::THIRD;
+        let has_base = !is_anew || !Rule::FreshEdgeBases.holds_in(self.release);
         Ok(EdgeDecision::Write(EdgeWrite {
             from,
             to,

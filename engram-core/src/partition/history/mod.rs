@@ -33,7 +33,7 @@ mod vectors;
 pub(super) use as_of::PastStates;
 pub(super) use branch::LayeredStorage;
 pub use commands::HistoryStatus;
-pub use diff::{DiffPage, DiffPlace};
+pub use diff::DiffPlace;
 pub use earlier_versions::EarlierVersions;
 pub(super) use feed::RecentChanges;
 pub use feed::{ChangePage, ChangeQuery};

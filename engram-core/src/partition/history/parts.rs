@@ -4,13 +4,14 @@ use super::past::decode;
 use super::timeline::parse_log;
 use crate::history::{Delays, HistoryError, LoggedCommand, Surroundings, Window};
 use crate::keys;
+use crate::migrate::Rule;
 use crate::partition::Partition;
 use crate::partition::records::history::LogRecord;
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::planted;
 use crate::storage::{Family, Order, Reader, StorageError};
-use crate::types::{PartitionId, Release, Sequence};
+use crate::types::{PartitionId, Sequence};
 
 /// Commands that one page looks at.
 const COMMANDS_PER_PAGE_MAX: planted::Limit = planted::limit(16_384, 16);
@@ -24,8 +25,9 @@ impl Step<'_> {
     /// For a command that the change log has under this time. A part of a transaction is alone in its run.
     pub(super) fn note_delay(&mut self, millis: u64) -> Result<(), StorageError> {
         if let Some((_, began)) = self.changes.transaction
-            && self.release >= Release::FIFTH
-            && Delays::is_unusual(began, millis)
+            && Rule::CommitDelays.holds_in(self.release)
+            // A space of one partition looks for divided transactions only if it has delays.
+            && (Delays::is_unusual(began, millis) || self.changes.is_piece && !planted!("piece-not-noted"))
         {
             let mut delays = delays(self.reader, self.partition)?;
             delays.note(began, millis);

@@ -89,7 +89,7 @@ impl Past {
     }
 
     /// As [`Self::named`], for ascending names in one family.
-    pub fn all_named(
+    pub(crate) fn all_named(
         &self,
         family: Family,
         names: &[(Table, &[u8])],

@@ -72,7 +72,7 @@ impl Step<'_> {
     }
 
     /// For a command that changes records without recording it: history begins again after it.
-    pub fn restart_history(&mut self) {
+    pub(crate) fn restart_history(&mut self) {
         let floor = self.sequence();
         if self.history.settings.is_on {
             self.change_settings(|settings| {
@@ -82,7 +82,10 @@ impl Step<'_> {
     }
 
     /// To be called once, before [`Step::finish`].
-    pub fn record_changes(&mut self, command: &PartitionCommand) -> Result<(), StorageError> {
+    pub(crate) fn record_changes(
+        &mut self,
+        command: &PartitionCommand,
+    ) -> Result<(), StorageError> {
         self.erase_purged()?;
         // Folding changes no sums.
         if !self.history.settings.is_on || matches!(command, PartitionCommand::Fold { .. }) {

@@ -89,7 +89,7 @@ impl Timeline {
     }
 
     /// The subject of a change that merges and diffs take. A copy of the schema follows its original instead.
-    pub fn own_subject<'a>(&self, logged: &'a Logged) -> Option<&'a Subject> {
+    pub(crate) fn own_subject<'a>(&self, logged: &'a Logged) -> Option<&'a Subject> {
         logged
             .subject()
             .filter(|it| !is_schema_copy(self.slots, it.home()))
@@ -144,7 +144,7 @@ impl Timeline {
     }
 
     /// In the order of the log.
-    pub fn edge_undos(
+    pub(crate) fn edge_undos(
         &self,
         key: &EdgeKey,
         after: Sequence,

@@ -4,7 +4,6 @@
 
 pub(super) mod attributes;
 pub(super) mod columns;
-#[doc(hidden)]
 pub mod declared;
 pub(super) mod graph;
 pub(super) mod names;

@@ -15,7 +15,6 @@ impl Partition {
     }
 
     /// Whether the index has yet to get the codes that the cluster map of this index names.
-    #[doc(hidden)]
     #[must_use]
     pub fn lacks_codes(&self, codes: IndexCodes, map_index: u64) -> bool {
         let published = self.published.read();

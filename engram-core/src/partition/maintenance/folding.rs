@@ -37,7 +37,6 @@ pub struct NumberedConflict {
 impl Partition {
     /// No later command has left an edge with several contributions. So a search for edges to fold that has reached
     /// this one need not be repeated.
-    #[doc(hidden)]
     #[must_use]
     pub fn last_foldable(&self) -> Sequence {
         self.published.read().last_foldable

@@ -8,19 +8,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::index::{STAND_IN_SLOTS_MIN, VectorId};
 use crate::keys;
+use crate::migrate::Rule;
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::partition::{Applier, Partition, Purges};
 use crate::planted::Limit;
 use crate::storage::{Batch, Durability, Family, Reader, StorageError};
-use crate::types::{PartitionId, Release, Sequence};
+use crate::types::{PartitionId, Sequence};
 
 /// Bytes of stored links in one record and one write.
 const PART_BYTES: Limit = crate::planted::limit(1 << 20, 256);
 
 /// What has become of the vectors that were dead at a purge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(doc, non_exhaustive)]
 pub enum DeadVectors {
     /// No record holds one.
     Deleted,
@@ -85,7 +85,7 @@ impl Applier {
         if self.purges.last <= self.newest.start {
             return;
         }
-        step.changes.renews = step.release < Release::THIRD
+        step.changes.renews = !Rule::StandIns.holds_in(step.release)
             || self.slots(step.state.next_vector) < STAND_IN_SLOTS_MIN.get();
         if !step.changes.renews && !self.has_stand_ins {
             step.changes.begins_stand_ins = true;
@@ -104,7 +104,7 @@ impl Partition {
 
     /// As [`Self::purges`], as if none had been asked for after this command. `asked` counts them all.
     #[must_use]
-    pub fn purges_until(&self, command: Sequence) -> Purges {
+    pub(crate) fn purges_until(&self, command: Sequence) -> Purges {
         let record = self.published.read().purges;
         let last = record.last.min(command);
         // In nearly all partitions there is none, and they are all asked every second.

@@ -32,7 +32,7 @@ pub struct StagedRecord {
 }
 
 /// One page of the search for contents without a staged vector.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Unstaged {
     pub contents: Vec<(MemoryHash, String)>,

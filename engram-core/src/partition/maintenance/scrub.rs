@@ -131,7 +131,6 @@ impl PartitionView {
 
 /// What a step of a [`Scrub`] has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Scrubbed {
     /// More steps follow.
     Partly,

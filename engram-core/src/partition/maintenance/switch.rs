@@ -19,7 +19,7 @@ use crate::partition::writes::step::{Step, replace};
 use crate::partition::{Applier, Partition};
 use crate::planted::Limit;
 use crate::storage::{Batch, Durability, Family, Reader, Storage, StorageError};
-use crate::types::{MemoryHash, PartitionId, Release, Sequence};
+use crate::types::{MemoryHash, PartitionId, Sequence};
 
 /// A batch ends when it has so many bytes.
 const BATCH_BYTES: Limit = scaled(16 << 20, 256);
@@ -199,8 +199,7 @@ impl Step<'_> {
         };
         let mut unwritten = None;
         for entry in read::memories(self.reader, self.partition, None) {
-            // An earlier release would not finish it.
-            if self.batch.bytes() >= BATCH_BYTES.get() && self.release >= Release::THIRD {
+            if self.batch.bytes() >= BATCH_BYTES.get() {
                 unwritten.get_or_insert(rewriter.place);
             }
             let Some(memory) = rewriter.rewrite(entry?)? else {

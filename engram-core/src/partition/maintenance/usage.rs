@@ -177,7 +177,7 @@ impl Scale {
 impl Partition {
     /// The usage, if it can be told without reading the records.
     #[must_use]
-    pub fn known_usage(&self) -> Option<Usage> {
+    pub(crate) fn known_usage(&self) -> Option<Usage> {
         match *self.usage.figure.lock() {
             Figure::Known(usage) => Some(usage),
             Figure::Unknown | Figure::Counting(_) => None,
@@ -197,7 +197,6 @@ impl Partition {
     ///
     /// # Errors
     /// When a record cannot be read.
-    #[doc(hidden)]
     pub fn observed_usage(&self, on_scan: &dyn Fn()) -> Result<Usage, StorageError> {
         let _counting = self.usage.counting.lock();
         if let Some(usage) = self.known_usage() {
@@ -219,14 +218,6 @@ impl Partition {
             *figure = Figure::Known(usage);
         }
         Ok(usage)
-    }
-
-    /// The total of [`Self::usage`].
-    ///
-    /// # Errors
-    /// When a record cannot be read.
-    pub fn record_bytes(&self) -> Result<u64, StorageError> {
-        Ok(self.usage()?.total())
     }
 
     /// To be called with each batch of commands, before it is written. Where the change cannot be told, the next

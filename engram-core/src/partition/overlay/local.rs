@@ -100,25 +100,15 @@ impl Partition {
     /// Accepts changes under the actor's next dots and returns them. A change whose request and edge
     /// are held already gets the dot it has. The removals of parallel edges follow at the end.
     ///
+    /// The changes must still be `wanted` when their turn has come. Whoever asked for them may have gone on, and changed
+    /// the same edge elsewhere: a removal that comes later would take that along.
+    ///
     /// # Errors
     /// See [`LocalError`].
     ///
     /// # Durability
     /// On disk when this returns; no other call shows the dots before that.
     pub fn accept_local(
-        &self,
-        actor: ActorId,
-        changes: &[LocalChange],
-    ) -> Result<Vec<OverlayDelta>, LocalError> {
-        self.accept_local_while(actor, changes, || true)
-    }
-
-    /// The same, if the change is still `wanted` when its turn has come. Whoever asked for it may have gone on,
-    /// and changed the same edge elsewhere: a removal that comes later would take that along.
-    ///
-    /// # Errors
-    /// See [`LocalError`].
-    pub fn accept_local_while(
         &self,
         actor: ActorId,
         changes: &[LocalChange],

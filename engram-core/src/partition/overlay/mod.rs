@@ -152,12 +152,12 @@ impl Overlay {
     }
 
     /// Dots held here that change this edge.
-    pub fn dots_of_edge(&self, key: &EdgeKey) -> impl Iterator<Item = OverlayDot> {
+    pub(crate) fn dots_of_edge(&self, key: &EdgeKey) -> impl Iterator<Item = OverlayDot> {
         self.view.of_edge(key).iter().map(|delta| delta.dot)
     }
 
     /// Dots held here that change any edge out of this memory.
-    pub fn dots_of_source(&self, from: MemoryHash) -> impl Iterator<Item = OverlayDot> {
+    pub(crate) fn dots_of_source(&self, from: MemoryHash) -> impl Iterator<Item = OverlayDot> {
         let edges = self.view.out_edges(from);
         edges.flat_map(move |key| self.dots_of_edge(key))
     }
@@ -171,7 +171,7 @@ impl Overlay {
     }
 
     /// The next number of an actor whose changes are all made here.
-    pub fn next_n(&self, actor: ActorId) -> u64 {
+    pub(crate) fn next_n(&self, actor: ActorId) -> u64 {
         let of_actor = OverlayDot { actor, n: 0 }..=OverlayDot { actor, n: u64::MAX };
         let last_held = self
             .held
@@ -185,7 +185,7 @@ impl Overlay {
     }
 
     /// What receiving this delta would do.
-    pub fn classify(&self, delta: &OverlayDelta) -> Received {
+    pub(crate) fn classify(&self, delta: &OverlayDelta) -> Received {
         match self.get(delta.dot) {
             Some(held) if held == delta => Received::Known,
             Some(_) => Received::Conflict,

@@ -1,8 +1,6 @@
 //! A partition as a spread query sees it: one pinned state, weights after decay, memories after the
 //! query's filter. Read from the arrays where there are any (see `graph`), else from the store.
 
-mod scan;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,9 +18,11 @@ use crate::partition::indexes::graph::{GraphVersion, InEdge, SourceChoice};
 use crate::partition::indexes::names::Names;
 use crate::partition::records::read;
 use crate::partition::{Partition, Selection};
-use crate::spread::{Adjacency, OutEdge, Projected, Projection, Scan};
+use crate::spread::{Adjacency, OutEdge, Projected, Projection};
 use crate::storage::StorageError;
-use crate::types::{Decay, EdgeContext, EdgeKey, MemoryHash, MemoryId, Relation};
+use crate::types::{
+    Decay, EdgeContext, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, SlotRange,
+};
 
 /// One pinned state of a partition for one query.
 pub struct PartitionAdjacency {
@@ -94,7 +94,6 @@ impl Partition {
             Arc::new(Projected {
                 graph: Arc::clone(arrays),
                 changed: graph.changed().clone(),
-                slots: view.state.slots,
                 decay,
                 now_millis: ages.now_millis,
                 filtered: selection.is_some(),
@@ -301,6 +300,12 @@ impl Adjacency for PartitionAdjacency {
             self.check()?;
             return Ok(selection.has_memory(memory)?);
         }
+        if let Some((attributes, health)) = &self.attributes {
+            let row = attributes.row_of(memory);
+            let exists = row.is_some_and(|row| !attributes.is_schema(row));
+            health.check()?;
+            return Ok(exists);
+        }
         match self.graph.exists(&self.view, memory)? {
             Some(exists) => Ok(exists),
             None => {
@@ -351,6 +356,46 @@ impl Adjacency for PartitionAdjacency {
         Ok(())
     }
 
+    /// Without arrays, one cursor reads the edges of all sources that the overlay has none of.
+    fn visit_out_edges(
+        &self,
+        sources: &[MemoryHash],
+        visit: &mut dyn FnMut(usize, OutEdge<&Relation>),
+    ) -> Result<(), ReadError> {
+        self.check()?;
+        let view = &self.view;
+        let (mut edges, mut positions, mut ranges) = (Vec::new(), Vec::new(), Vec::new());
+        for (position, source) in sources.iter().enumerate() {
+            if self.projected.is_some() || view.overlay.out_edges(*source).next().is_some() {
+                self.out_edges(*source, &mut edges)?;
+                edges.drain(..).for_each(|it| visit(position, it.lend()));
+            } else {
+                positions.push(position);
+                ranges.push(keys::out_edges(view.partition, *source));
+            }
+        }
+        if ranges.is_empty() {
+            return Ok(());
+        }
+        let (decay, is_whole) = (self.decay(), view.state.slots == SlotRange::ALL);
+        read::visit_edges(&*view.reader, &ranges, |number, edge| {
+            if edge.value.is_live() && self.follows(edge.relation) {
+                let edge = OutEdge {
+                    to: edge.to,
+                    // Any slot leads to a space's only partition.
+                    slot: match is_whole {
+                        true => HashSlot(0),
+                        false => HashSlot::of(edge.to_id),
+                    },
+                    relation: edge.relation,
+                    weight: edge.value.weight(&decay, self.ages.now_millis),
+                };
+                visit(positions[number], edge);
+            }
+            Ok(())
+        })
+    }
+
     fn id(&self, memory: MemoryHash) -> Result<MemoryId, ReadError> {
         if let Some(id) = self.names.get(memory) {
             return Ok(id);
@@ -377,9 +422,5 @@ impl Adjacency for PartitionAdjacency {
 
     fn projected(&self) -> Option<&Arc<Projected>> {
         self.projected.as_ref()
-    }
-
-    fn scanned(&self) -> Option<&dyn Scan<Error = ReadError>> {
-        self.projected.is_none().then_some(self)
     }
 }

@@ -367,7 +367,6 @@ impl Recalled {
 }
 
 impl RecallQuery<'_> {
-    #[doc(hidden)]
     pub fn check(&self, dimension: u32) -> Result<(), ReadError> {
         check_vector(self.vector, dimension)?;
         at_most("limit", self.limit, limits::RECALL_LIMIT_MAX)?;

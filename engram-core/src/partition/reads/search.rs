@@ -24,12 +24,10 @@ pub struct Scored {
     /// What each term of the question adds to its BM25 score.
     pub terms: Vec<f64>,
     /// The vector that was compared.
-    #[doc(hidden)]
     pub embedding: Option<Vec<f32>>,
 }
 
 impl Scored {
-    #[doc(hidden)]
     #[must_use]
     pub fn new(memory: Memory, distance: Option<f32>, terms: Vec<f64>) -> Self {
         Self {
@@ -200,22 +198,11 @@ impl Partition {
         Ok(ids)
     }
 
-    /// The vectors that memories here have under these keys.
+    /// The vectors that memories here have under these keys. In a scope, a hit must not tell which texts other scopes have.
     ///
     /// # Errors
     /// When storage cannot be read.
     pub fn cached_vectors(
-        &self,
-        keys: &[VectorKey],
-    ) -> Result<Vec<(VectorKey, Vec<f32>)>, ReadError> {
-        self.cached_vectors_in(None, keys)
-    }
-
-    /// As [`Self::cached_vectors`]. In a scope, a hit must not tell which texts other scopes have.
-    ///
-    /// # Errors
-    /// When storage cannot be read.
-    pub fn cached_vectors_in(
         &self,
         scope: Option<&Scope>,
         keys: &[VectorKey],

@@ -307,7 +307,6 @@ impl Selection {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn measure(&self) -> Result<(usize, usize), ReadError> {
         let (reader, partition) = (&*self.view.reader, self.view.partition);
         let (mut records, mut bytes) = (0, 0);
@@ -324,7 +323,7 @@ impl Selection {
         Ok((records, bytes))
     }
 
-    /// As [`PartitionView::export_edges_with`], for the associations between memories of its scope.
+    /// As [`PartitionView::export_edges`], for the associations between memories of its scope.
     ///
     /// # Errors
     /// When storage cannot be read.

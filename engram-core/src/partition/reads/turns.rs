@@ -51,7 +51,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn messages_within(&self, bounds: &[(&str, &str)]) -> Result<Vec<MemoryHash>, ReadError> {
         let (view, attributes) = self.view_and_attributes();
         let mut found = Vec::from_iter(bounds.iter().flat_map(|it| attributes.turns(*it)));
@@ -70,7 +69,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn last_messages(&self, last: &TurnKey, limit: usize) -> Result<Vec<Memory>, ReadError> {
         let (view, attributes) = self.view_and_attributes();
         let (mut found, mut position) = (BTreeMap::new(), None);

@@ -197,7 +197,6 @@ impl PartitionView {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn schema(&self, hash: MemoryHash) -> Result<Option<Memory>, ReadError> {
         Ok(self.unexpired(hash)?.map(|it| it.memory).filter(is_schema))
     }
@@ -412,23 +411,11 @@ impl PartitionView {
     }
 
     /// Visible edges in canonical order, behind `after`, at most `limit`. Weights do not decay in
-    /// an export.
+    /// an export. `with_dangling` includes the edges whose target does not exist.
     ///
     /// # Errors
     /// When storage cannot be read.
     pub fn export_edges(
-        &self,
-        after: Option<&EdgeKey>,
-        limit: usize,
-    ) -> Result<EdgePage, ReadError> {
-        self.export_edges_with(after, limit, false)
-    }
-
-    /// As [`Self::export_edges`]; `with_dangling` includes the edges whose target does not exist.
-    ///
-    /// # Errors
-    /// When storage cannot be read.
-    pub fn export_edges_with(
         &self,
         after: Option<&EdgeKey>,
         limit: usize,
@@ -508,17 +495,5 @@ impl Partition {
         bytes_max: usize,
     ) -> Result<MemoryPage, ReadError> {
         self.view().export_memories(after, limit, bytes_max)
-    }
-
-    /// See [`PartitionView::export_edges`].
-    ///
-    /// # Errors
-    /// When storage cannot be read.
-    pub fn export_edges(
-        &self,
-        after: Option<&EdgeKey>,
-        limit: usize,
-    ) -> Result<EdgePage, ReadError> {
-        self.view().export_edges(after, limit)
     }
 }

@@ -92,7 +92,7 @@ impl<'a> Fields<'a> {
     }
 
     /// The properties that `other` lacks, or has with another value.
-    pub fn properties_not_in<'s>(
+    pub(crate) fn properties_not_in<'s>(
         &'s self,
         other: &'s Self,
     ) -> impl Iterator<Item = (&'s str, ValueRef<'s>)> {

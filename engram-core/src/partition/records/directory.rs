@@ -9,7 +9,6 @@ use crate::transaction::UniqueKey;
 use crate::types::{PartitionId, Sequence};
 
 /// Variant order is its format.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DirectoryStage {
     #[default]
@@ -21,7 +20,6 @@ pub enum DirectoryStage {
 }
 
 /// One partition's part of the directory. Field order is its format.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Directory {
     pub epoch: u64,
@@ -38,7 +36,6 @@ pub struct Directory {
 }
 
 /// Field order is its format.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DirectoryEntry {
     pub written: Sequence,

@@ -202,7 +202,7 @@ impl Settings {
     }
 
     /// Whether an ancestor has purged since its fork. Nothing else changes what a branch inherits.
-    pub fn has_purged_ancestor(&self, reader: &dyn Reader) -> Result<bool, StorageError> {
+    pub(crate) fn has_purged_ancestor(&self, reader: &dyn Reader) -> Result<bool, StorageError> {
         let Some(fork) = self.fork else {
             return Ok(false);
         };

@@ -6,13 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::read;
 use crate::keys::{self, Section};
-use crate::storage::{Reader, StorageError};
-use crate::transaction::{KeyGroup, ReadKeys, TransactionId, WriteKeys};
+use crate::storage::{Family, Reader, StorageError};
+use crate::transaction::{KeyGroup, Piece, ReadKeys, TransactionId, WriteKeys};
 use crate::types::{HashSlot, Hlc, MemoryHash, PartitionId, Sequence};
 
 /// The records that a command writes, or on which its outcome depends. Commands whose footprints do not meet have the
@@ -49,7 +48,7 @@ impl Footprint {
     }
 }
 
-/// One partition's part of a transaction that is prepared, and neither applied nor aborted here.
+/// One partition's part of a transaction that has not ended here, or one piece of that.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Lock {
     pub id: TransactionId,
@@ -67,9 +66,37 @@ pub struct Lock {
     pub(in crate::partition) footprint: Footprint,
     /// It writes a content or a vector, so the partition's model must stay.
     pub(in crate::partition) needs_model: bool,
+    #[serde(skip)]
+    pub piece: Option<Piece>,
 }
 
 impl Lock {
+    /// Version 1, then `piece`.
+    const OF_PIECE: u8 = 2;
+
+    pub(in crate::partition) fn encode(&self) -> Vec<u8> {
+        match self.piece {
+            Some(piece) => keys::encode_as(Self::OF_PIECE, &(self, piece)),
+            None => keys::encode(self),
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
+        let with_piece = |(lock, piece): (Self, Piece)| Self {
+            piece: Some(piece),
+            ..lock
+        };
+        let lock = match bytes.first() {
+            Some(&Self::OF_PIECE) => keys::decode_as(Self::OF_PIECE, bytes).map(with_piece),
+            _ => keys::decode(bytes),
+        };
+        lock.map_err(|error| error.at("a lock"))
+    }
+
+    pub(in crate::partition) fn number(&self) -> u32 {
+        self.piece.map_or(0, |it| it.number)
+    }
+
     #[must_use]
     pub fn holds_memory(&self, memory: MemoryHash) -> bool {
         self.footprint.memories.contains(&memory)
@@ -88,50 +115,104 @@ impl Lock {
     }
 }
 
-/// The locks of one state of a partition, in the order of the log. Cheap to clone.
+/// How far a transaction is in one partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Its locks.
+    pub prepared: u32,
+    /// The pieces that are applied. If there is one, the transaction is committed.
+    pub applied: u32,
+}
+
+/// The locks of one state of a partition. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Locks(Arc<Vec<Arc<Lock>>>);
+pub struct Locks(Arc<Held>);
+
+#[derive(Clone, Debug, Default)]
+struct Held {
+    /// In the order of the log. A piece keeps its lock until the last one is applied.
+    locks: Vec<Arc<Lock>>,
+    transactions: BTreeMap<TransactionId, Progress>,
+}
 
 impl Locks {
     /// # Errors
     /// When storage cannot be read.
     pub fn read(reader: &dyn Reader, id: PartitionId) -> Result<Self, StorageError> {
-        let mut locks: Vec<Lock> = read_all(reader, id, Section::Locks, "a lock")?;
-        locks.sort_by_key(|it| it.sequence);
-        Ok(Self(Arc::new(locks.into_iter().map(Arc::new).collect())))
+        let (family, range) = Section::Locks.range(id);
+        let stored = read::range(reader, family, &range).map(|it| Lock::decode(&it?.1));
+        let (mut stored, mut locks) = (stored.collect::<Result<Vec<_>, _>>()?, Self::default());
+        stored.sort_by_key(|it| it.sequence);
+        stored.into_iter().for_each(|it| locks.push(it));
+        for (transaction, progress) in &mut Arc::make_mut(&mut locks.0).transactions {
+            // Applying a piece deletes its writes.
+            let writes =
+                |piece| reader.get(Family::Metadata, &keys::prepared(id, *transaction, piece));
+            while progress.applied + 1 < progress.prepared && writes(progress.applied)?.is_none() {
+                progress.applied += 1;
+            }
+        }
+        Ok(locks)
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.locks.is_empty()
     }
 
+    /// The number of transactions.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.0.transactions.len()
     }
 
+    /// Has each piece.
     pub fn iter(&self) -> impl Iterator<Item = &Lock> + Clone {
-        self.0.iter().map(|it| &**it)
+        self.0.locks.iter().map(|it| &**it)
     }
 
+    /// The newest lock of each transaction.
+    pub fn transactions(&self) -> impl Iterator<Item = (&Lock, Progress)> {
+        let all = self.iter().map(|it| (it, self.progress(it.id)));
+        all.filter(|(lock, progress)| lock.number() + 1 == progress.prepared)
+    }
+
+    /// The first lock of a transaction.
     #[must_use]
     pub fn get(&self, id: TransactionId) -> Option<&Lock> {
         self.iter().find(|it| it.id == id)
     }
 
-    /// The first transaction that holds any of these records.
-    pub(in crate::partition) fn holder_of(&self, footprint: &Footprint) -> Option<TransactionId> {
-        let lock = self.iter().find(|it| it.footprint.meets(footprint))?;
-        Some(lock.id)
+    #[must_use]
+    pub fn progress(&self, id: TransactionId) -> Progress {
+        self.0.transactions.get(&id).copied().unwrap_or_default()
+    }
+
+    /// The first transaction but `own` that holds any of these records.
+    pub(in crate::partition) fn holder_of(
+        &self,
+        footprint: &Footprint,
+        own: Option<TransactionId>,
+    ) -> Option<TransactionId> {
+        let mut others = self.iter().filter(|it| Some(it.id) != own);
+        Some(others.find(|it| it.footprint.meets(footprint))?.id)
     }
 
     pub(in crate::partition) fn push(&mut self, lock: Lock) {
-        Arc::make_mut(&mut self.0).push(Arc::new(lock));
+        let held = Arc::make_mut(&mut self.0);
+        held.transactions.entry(lock.id).or_default().prepared += 1;
+        held.locks.push(Arc::new(lock));
+    }
+
+    pub(in crate::partition) fn note_applied(&mut self, id: TransactionId) {
+        let held = Arc::make_mut(&mut self.0);
+        held.transactions.entry(id).or_default().applied += 1;
     }
 
     pub(in crate::partition) fn remove(&mut self, id: TransactionId) {
-        Arc::make_mut(&mut self.0).retain(|it| it.id != id);
+        let held = Arc::make_mut(&mut self.0);
+        held.transactions.remove(&id);
+        held.locks.retain(|it| it.id != id);
     }
 }
 
@@ -151,18 +232,11 @@ pub type Decisions = BTreeMap<TransactionId, Decision>;
 /// # Errors
 /// When storage cannot be read.
 pub fn read_decisions(reader: &dyn Reader, id: PartitionId) -> Result<Decisions, StorageError> {
-    let decisions: Vec<Decision> = read_all(reader, id, Section::Decisions, "a commit decision")?;
-    Ok(decisions.into_iter().map(|it| (it.id, it)).collect())
-}
-
-fn read_all<T: DeserializeOwned>(
-    reader: &dyn Reader,
-    id: PartitionId,
-    section: Section,
-    what: &str,
-) -> Result<Vec<T>, StorageError> {
-    let (family, range) = section.range(id);
-    read::range(reader, family, &range)
-        .map(|record| keys::decode(&record?.1).map_err(|error| error.at(what)))
-        .collect()
+    let (family, range) = Section::Decisions.range(id);
+    let decisions = read::range(reader, family, &range).map(|record| {
+        let decision: Decision =
+            keys::decode(&record?.1).map_err(|it| it.at("a commit decision"))?;
+        Ok((decision.id, decision))
+    });
+    decisions.collect()
 }

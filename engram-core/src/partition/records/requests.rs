@@ -87,7 +87,7 @@ pub struct TableChange {
 
 impl TableChange {
     /// Whether the command has recorded an outcome, and not only repeated earlier ones.
-    pub fn has_new_outcome(&self) -> bool {
+    pub(crate) fn has_new_outcome(&self) -> bool {
         self.newest.is_some()
     }
 }

@@ -112,7 +112,7 @@ impl Partition {
                     self.store.write(std::mem::take(batch), durability)?;
                     return Ok(Some(vec![Applied {
                         sequence: self.sequence(),
-                        outcomes: vec![(0, OpOutcome::locked(holder))],
+                        outcomes: vec![(0, OpOutcome::Locked(holder))],
                     }]));
                 }
                 Some(after) if after != before => {

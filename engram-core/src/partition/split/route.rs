@@ -53,7 +53,7 @@ impl Routes {
         Arc::clone(&self.store)
     }
 
-    pub fn set_store(&mut self, store: Arc<dyn Reader>) {
+    pub(crate) fn set_store(&mut self, store: Arc<dyn Reader>) {
         (self.store, self.last_unknown) = (store, None);
     }
 

@@ -16,7 +16,6 @@ use crate::types::SlotRange;
 
 /// Why a copy has to start again.
 #[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum SourceError {
     #[error(transparent)]
     Storage(#[from] StorageError),

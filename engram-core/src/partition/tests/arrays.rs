@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use super::support::*;
 use crate::command::{EdgeChange, Op, PartitionCommand};
 use crate::partition::{
-    GraphJob, LocalChange, Partition, PartitionAdjacency, PartitionOptions, ReadError,
+    GraphJob, LocalChange, Partition, PartitionAdjacency, PartitionOptions, ReadError, Verify,
 };
 use crate::spread::{
     Adjacency as _, Crew, Normalization, ONE, SpreadError, SpreadParameters, run, spread,
@@ -33,9 +33,9 @@ enum Event {
     Begin,
     /// Makes them and puts them in place.
     Commit,
-    /// Writes the cache file.
+    /// Writes a checkpoint.
     Save,
-    /// Opens the partition with the last cache file, however old.
+    /// Opens the partition with the last checkpoint, however old.
     Restart,
 }
 
@@ -226,7 +226,7 @@ fn the_first_spread_after_a_restart_needs_no_arrays() {
         }
         driven.reopen(None);
         let before = driven.partition.adjacency(None, None, 0);
-        assert!(before.projected().is_none() && before.scanned().is_some());
+        assert!(before.projected().is_none());
         let (seed, parameters) = (id(&name(here[0])).hash(), SpreadParameters::default());
         let first = run(&before, &parameters, &[(seed, ONE)], &Backwards).expect("spreads");
         assert!(first.activated_total > 10, "{first:?}");
@@ -252,7 +252,7 @@ proptest! {
     fn arrays_and_store_say_the_same(events in prop::collection::vec(events(), 1..60)) {
         let mut driven = Driven::new();
         let mut job: Option<GraphJob> = None;
-        let (mut counter, mut file) = (0, Vec::new());
+        let mut counter = 0;
         for event in events {
             counter += 1;
             match event {
@@ -273,7 +273,7 @@ proptest! {
                 Event::Local(from, to, weight) => {
                     let actor = ActorId([1; 16]);
                     let change = local(counter, from, to, weight);
-                    driven.partition.accept_local(actor, &[change]).expect("accepts");
+                    driven.partition.accept_local(actor, &[change], || true).expect("accepts");
                 }
                 Event::Adopt => {
                     let deltas = driven.partition.adoptable(usize::MAX, usize::MAX);
@@ -284,10 +284,10 @@ proptest! {
                     drop(driven.partition.adjacency(None, None, 0));
                     job = job.or_else(|| driven.partition.graph_job());
                 }
-                Event::Save => file = driven.cache_file(),
+                Event::Save => drop(driven.checkpoint()),
                 Event::Restart => {
                     job = None;
-                    drop(driven.reopen_cached(&file));
+                    drop(driven.reopen_checkpointed(Verify::AtFirstUse));
                 }
                 Event::Commit => {
                     if let Some(job) = job.take() {

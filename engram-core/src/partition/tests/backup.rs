@@ -113,7 +113,7 @@ fn local(driven: &Driven, counter: u64, from: &str, to: &str) {
     };
     driven
         .partition
-        .accept_local(ActorId([5; 16]), &[change])
+        .accept_local(ActorId([5; 16]), &[change], || true)
         .expect("accepts");
 }
 

@@ -16,9 +16,11 @@ use crate::filter::Filter;
 use crate::index::{LinkedWindow, STAND_IN_SLOTS_MIN};
 use crate::keys;
 use crate::partition::{DeadVectors, Partition, ReadError, RecallQuery, Scrubbed, Verify};
-use crate::storage::{Batch, Family as Column, MemoryStorage, Order, Reader as _};
+use crate::storage::{
+    Batch, Durability, Family as Column, MemoryStorage, Order, Reader as _, Storage as _,
+};
 use crate::text::{KeywordQuery, MemoryText, Terms, VectorKey};
-use crate::types::{EdgeContext, Release, Sequence, Value};
+use crate::types::{EdgeContext, Sequence, Value};
 
 const NAMES: u8 = 60;
 
@@ -364,10 +366,11 @@ fn a_start_reads_only_what_followed_the_checkpoint() {
 fn without_a_journal_only_the_vector_index_outlasts_a_write() {
     let mut driven = filled(100);
     driven.checkpoint();
-    driven.partition.set_release(Release::SECOND);
     write_one(&mut driven, memory(5, 1));
+    let (mut lost, range) = (Batch::new(), keys::journal(P));
+    lost.delete_range(Column::Metadata, range.start, range.end);
+    driven.storage.write(lost, Durability::Sync).unwrap();
     assert_eq!(journal(&driven.storage), []);
-    driven.partition.set_release(Release::THIRD);
     write_one(&mut driven, memory(6, 1));
     let expected = answers(&driven.partition).unwrap();
     let restored = driven.reopen_checkpointed(Verify::AtFirstUse);

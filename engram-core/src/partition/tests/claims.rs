@@ -58,7 +58,10 @@ fn prepare(driven: &mut Driven, counter: u64, claims: &[Claim], ops: Vec<Op>) ->
 }
 
 fn claims_of(outcome: &OpOutcome) -> Vec<Claim> {
-    keys::decode(&outcome.claims().expect("it is turned back")).unwrap()
+    let OpOutcome::Unclaimed(claims) = outcome else {
+        panic!("{outcome:?} does not turn the write back");
+    };
+    keys::decode(claims).unwrap()
 }
 
 #[test]
@@ -102,7 +105,7 @@ fn a_write_waits_for_a_prepared_value_and_for_a_prepared_schema() {
     let (mut driven, ids) = with_copy();
     let claims = claims_of(&driven.op(aged(&ids[0], 7)));
     let rival = prepare(&mut driven, 100, &[], vec![aged(&ids[1], 7)]);
-    assert_eq!(driven.op(aged(&ids[0], 7)), OpOutcome::locked(rival));
+    assert_eq!(driven.op(aged(&ids[0], 7)), OpOutcome::Locked(rival));
     let answer = driven
         .partition
         .answer_claims(&claims, TransactionId::default());
@@ -110,7 +113,7 @@ fn a_write_waits_for_a_prepared_value_and_for_a_prepared_schema() {
     assert_eq!(claims_of(&driven.op(aged(&ids[0], 8))).len(), 1);
 
     let change = prepare(&mut driven, 101, &[], vec![unique_ages()]);
-    assert_eq!(driven.op(aged(&ids[0], 8)), OpOutcome::locked(change));
+    assert_eq!(driven.op(aged(&ids[0], 8)), OpOutcome::Locked(change));
 }
 
 #[test]

@@ -53,8 +53,13 @@ fn every_switch_keeps_the_answers_through_restarts_and_snapshots() {
                 .write_to(&mut bytes)
                 .unwrap();
             let storage = Arc::new(MemoryStorage::new());
-            let copy =
-                Partition::install_with(storage, P, &mut &bytes[..], Batch::new(), driven.options);
+            let copy = Partition::install_among(
+                storage,
+                P,
+                &mut &bytes[..],
+                Batch::new(),
+                (driven.options, &|_| None),
+            );
             assert_eq!(answer(&copy.unwrap()), expected);
             driven.run_jobs();
         }

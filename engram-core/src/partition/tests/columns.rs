@@ -16,8 +16,7 @@ use super::history::family::Family;
 use super::support::*;
 use crate::cases::cases;
 use crate::command::{
-    Detach, EdgeChange, Expected, Forget, InternalCommand, Op, OpOutcome, OutEdge,
-    PartitionCommand, PutEdge,
+    Detach, EdgeChange, Expected, Forget, Op, OpOutcome, OutEdge, PartitionCommand, PutEdge,
 };
 use crate::keys;
 use crate::partition::indexes::attributes::{Attributes, Budget};
@@ -408,7 +407,7 @@ fn commit(
         write,
     };
     family
-        .apply(partition, &InternalCommand::Commit(Box::new(commit)).into())
+        .apply(partition, &PartitionCommand::Commit(Box::new(commit)))
         .remove(0)
 }
 
@@ -580,7 +579,7 @@ impl World {
                     };
                 }
                 partition
-                    .accept_local(ActorId([target.0 as u8; 16]), &[change])
+                    .accept_local(ActorId([target.0 as u8; 16]), &[change], || true)
                     .unwrap();
             }
             7 => {

@@ -178,8 +178,14 @@ fn pin(driven: &Driven) -> ChangePin {
     driven.partition.graph_view(None).pin()
 }
 
+fn keys_of(read: &Observation) -> ReadKeys {
+    let mut keys = Vec::new();
+    read.push_keys(&mut keys);
+    ReadKeys::from_iter(keys)
+}
+
 fn verdict(driven: &Driven, pin: &ChangePin, read: &Observation) -> Verdict {
-    driven.partition.check(pin, &ReadKeys::of(read), None)
+    driven.partition.check(pin, &keys_of(read), None)
 }
 
 fn is_clear(verdict: Verdict) -> bool {
@@ -232,7 +238,7 @@ fn a_check_meets_a_lock_and_then_its_change_even_if_that_is_undone() {
     assert!(matches!(verdict(&driven, &pin, &read), Verdict::Locked { id, .. } if id == own));
     assert!(is_clear(driven.partition.check(
         &pin,
-        &ReadKeys::of(&read),
+        &keys_of(&read),
         Some(own)
     )));
     driven.apply(decide(501, true));

@@ -276,7 +276,7 @@ impl Run {
         let replica = &mut self.replicas[replica];
         let accepted = replica
             .partition
-            .accept_local(replica.actor, &[change])
+            .accept_local(replica.actor, &[change], || true)
             .expect("accepts");
         for delta in accepted {
             let before = self.marked.insert(delta.dot, delta.clone());

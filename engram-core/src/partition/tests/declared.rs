@@ -39,11 +39,11 @@ impl Language for Plain {
         })
     }
 
-    fn declares(&self, _: Values, _: &Shape) -> bool {
+    fn declares(&self, _: &Values, _: &Shape) -> bool {
         false
     }
 
-    fn eager_shapes(&self, _: Values) -> Vec<Shape> {
+    fn eager_shapes(&self, _: &Values) -> Vec<Shape> {
         vec![equal(false, "").shape]
     }
 
@@ -428,4 +428,21 @@ fn only_an_index_that_no_checkpoint_holds_is_bound_by_memory() {
         found(&family.get(branch).graph_view(None), request).len(),
         200
     );
+}
+
+#[test]
+fn an_index_reads_only_the_changes_of_its_labels() {
+    let (mut driven, request) = (numbered(3), equal(false, "1.25"));
+    let find = |driven: &Driven| found(&driven.partition.graph_view(None), request.clone());
+    assert_eq!(find(&driven), [memory(1)]);
+    let without_label = |number: usize| Op::Remember(remember(&format!("m{number}"), None));
+    for number in 10..50 {
+        driven.op(without_label(number));
+    }
+    assert!(!driven.partition.maintain_declared(Duration::ZERO).unwrap());
+    driven.op(without_label(1));
+    assert!(driven.partition.maintain_declared(Duration::ZERO).unwrap());
+    assert!(find(&driven).is_empty());
+    driven.op(node(10, "1.25"));
+    assert_eq!(find(&driven), [memory(10)]);
 }

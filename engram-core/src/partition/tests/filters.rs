@@ -103,7 +103,6 @@ enum Event {
     Write(Box<Op>),
     Forget(u8),
     Restart,
-    CachedRestart,
     Checkpoint,
     CheckpointedRestart,
     Snapshot,
@@ -134,7 +133,6 @@ fn event() -> impl Strategy<Value = Event> {
             .prop_map(move |(from, to)| write(associate(&from.to_string(), &to.to_string(), 1.0))),
         2 => (0..MEMORIES).prop_map(Event::Forget),
         1 => Just(Event::Restart),
-        1 => Just(Event::CachedRestart),
         1 => Just(Event::Checkpoint),
         1 => Just(Event::CheckpointedRestart),
         1 => Just(Event::Snapshot),
@@ -152,11 +150,6 @@ fn happen(driven: &mut Driven, event: Event) {
             driven.op(forget(&name.to_string(), context));
         }
         Event::Restart => driven.reopen(None),
-        Event::CachedRestart => {
-            let (file, bytes) = (driven.cache_file(), driven.partition.attribute_bytes());
-            driven.reopen_cached(&file).expect("the file is used");
-            assert_eq!(driven.partition.attribute_bytes(), bytes);
-        }
         Event::Checkpoint => drop(driven.checkpoint()),
         Event::CheckpointedRestart => drop(driven.reopen_checkpointed(Verify::AtFirstUse)),
         Event::Snapshot => {

@@ -68,14 +68,17 @@ fn loader(rows: &[Row]) -> Loader {
     let mut loader = Loader::new(P, SlotRange::ALL, STAMP, usize::MAX);
     for row in rows {
         let taken = match row {
-            Row::Memory(memory) => loader.memory(memory.clone()),
-            Row::Edge(edge) => loader.edge(LoadEdge {
-                from: edge.from.as_str(),
-                to: edge.to.as_str(),
-                relation: edge.relation.as_str(),
-                weight: edge.weight,
-                confidence: edge.confidence,
-            }),
+            Row::Memory(memory) => loader.memory(memory.clone(), &[], None),
+            Row::Edge(edge) => loader.edge(
+                LoadEdge {
+                    from: edge.from.as_str(),
+                    to: edge.to.as_str(),
+                    relation: edge.relation.as_str(),
+                    weight: edge.weight,
+                    confidence: edge.confidence,
+                },
+                Default::default(),
+            ),
         };
         taken.expect("a good row");
     }
@@ -387,7 +390,9 @@ fn only_a_fresh_partition_takes_a_load() {
             confidence: Unit::ONE,
         },
     };
-    let deltas = adopted.partition.accept_local(ActorId([1; 16]), &[change]);
+    let deltas = adopted
+        .partition
+        .accept_local(ActorId([1; 16]), &[change], || true);
     assert_eq!(adopted.partition.load_state(), LoadState::Fresh);
     let deltas = deltas.expect("accepts");
     adopted.apply(PartitionCommand::Adopt { deltas });
@@ -452,8 +457,11 @@ fn bad_rows_are_refused_and_the_others_stay() {
         confidence: Unit::ONE,
     };
     let (from, to) = (here.as_str(), away.as_str());
-    loader.edge(edge(from, to, "r")).expect("a good row");
-    let refused = |loader: &mut Loader, row| loader.edge(row).expect_err("refused");
+    loader
+        .edge(edge(from, to, "r"), Default::default())
+        .expect("a good row");
+    let refused =
+        |loader: &mut Loader, row| loader.edge(row, Default::default()).expect_err("refused");
     for bad in [edge("", to, "r"), edge(from, "", "r")] {
         assert!(matches!(refused(&mut loader, bad), LoadRefusal::Id(_)));
     }
@@ -461,13 +469,11 @@ fn bad_rows_are_refused_and_the_others_stay() {
     assert!(matches!(bad, LoadRefusal::Relation { .. }));
     let bad = refused(&mut loader, edge(to, from, "r"));
     assert!(matches!(bad, LoadRefusal::NotInPartition { .. }));
-    let bad = loader.memory(remember(from, Some([0.0; 4])));
-    assert!(matches!(bad, Err(LoadRefusal::Embedding { .. })));
     let conditional = Remember {
         expected: Expected::Absent,
         ..remember(from, None)
     };
-    let bad = loader.memory(conditional);
+    let bad = loader.memory(conditional, &[], None);
     assert!(matches!(bad, Err(LoadRefusal::Expected { .. })));
 
     let storage = MemoryStorage::new();
@@ -478,7 +484,7 @@ fn bad_rows_are_refused_and_the_others_stay() {
     assert_eq!((load.memories, load.edges), (0, 1));
 
     let mut full = Loader::new(PartitionId(1), slots[0], STAMP, 1);
-    full.edge(edge(from, to, "r"))
+    full.edge(edge(from, to, "r"), Default::default())
         .expect("there is room for the first");
     let bad = refused(&mut full, edge(from, to, "r"));
     assert_eq!(bad, LoadRefusal::Full { bytes_max: 1 });
@@ -504,9 +510,7 @@ fn loaded_vectors_are_indexed_also_after_a_crash_in_the_load() {
     for n in 0..count {
         let memory = remember(&format!("m{n}"), Some([n as f32, 0.0, 0.0, 0.0]));
         let text = crate::text::MemoryText::of(&memory.content);
-        loader
-            .memory_with(memory, &[], Some(&text))
-            .expect("a good row");
+        loader.memory(memory, &[], Some(&text)).expect("a good row");
     }
     let mut sealed = loader.seal();
     let parts = sealed.jobs().into_iter().map(|it| it.run(&driven.storage));
@@ -535,18 +539,21 @@ fn a_large_load_is_whole() {
     for n in 0..MEMORIES {
         let plain = remember(&n.to_string(), None);
         let content = "x".repeat(limits::TABLE_BYTES_MAX / 128);
-        let taken = loader.memory(Remember { content, ..plain });
+        let taken = loader.memory(Remember { content, ..plain }, &[], None);
         taken.expect("a good row");
     }
     for n in 0..EDGES {
         let ends = [n, n * 7 + 1].map(|n| (n % 1_000).to_string());
-        let taken = loader.edge(LoadEdge {
-            from: &ends[0],
-            to: &ends[1],
-            relation: &(n / 1_000).to_string(),
-            weight: Unit::ONE,
-            confidence: Unit::ONE,
-        });
+        let taken = loader.edge(
+            LoadEdge {
+                from: &ends[0],
+                to: &ends[1],
+                relation: &(n / 1_000).to_string(),
+                weight: Unit::ONE,
+                confidence: Unit::ONE,
+            },
+            Default::default(),
+        );
         taken.expect("a good row");
     }
     let mut sealed = loader.seal();

@@ -3,7 +3,6 @@
 mod arrays;
 mod backup;
 mod basics;
-mod cache;
 mod checkpoints;
 mod claims;
 mod codes;
@@ -24,6 +23,7 @@ mod recall;
 mod reembed;
 mod replacements;
 mod runs;
+mod saved_arrays;
 mod snapshots;
 mod support;
 mod text;

@@ -281,12 +281,12 @@ impl Run {
         let snapshot = self.steady.partition.snapshot().expect("saves");
         snapshot.write_to(&mut bytes).expect("writes");
         let storage = MemoryStorage::new();
-        self.tried.partition = Partition::install_with(
+        self.tried.partition = Partition::install_among(
             Arc::new(storage.clone()),
             P,
             &mut bytes.as_slice(),
             Batch::new(),
-            self.tried.options,
+            (self.tried.options, &|_| None),
         )
         .expect("installs");
         self.tried.storage = storage;

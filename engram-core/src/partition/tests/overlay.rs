@@ -55,7 +55,7 @@ fn both(pair: &mut [Driven; 2], mut step: impl FnMut(&mut Driven)) {
 fn accept(driven: &Driven, actor: ActorId, change: LocalChange) -> OverlayDelta {
     driven
         .partition
-        .accept_local(actor, &[change])
+        .accept_local(actor, &[change], || true)
         .expect("accepts")
         .remove(0)
 }
@@ -292,7 +292,7 @@ fn edges_of_other_partitions_are_not_taken() {
     let driven = Driven::with(narrow, crate::partition::PartitionOptions::default());
     let refused = driven
         .partition
-        .accept_local(A, &[evidence(1, "a", "b", 1.0)]);
+        .accept_local(A, &[evidence(1, "a", "b", 1.0)], || true);
     assert!(matches!(refused, Err(LocalError::NotInPartition { .. })));
     let foreign = evidence(1, "a", "b", 1.0).delta(crate::types::OverlayDot { actor: A, n: 1 });
     assert_eq!(
@@ -315,7 +315,7 @@ fn an_unwritten_change_is_not_shown() {
     one.storage.fail_next_write();
     assert!(
         one.partition
-            .accept_local(A, &[evidence(50, "a", "b", 0.5)])
+            .accept_local(A, &[evidence(50, "a", "b", 0.5)], || true)
             .is_err()
     );
     assert!(out(&one, "a").is_empty());
@@ -334,7 +334,7 @@ fn an_export_shows_the_overlay_too() {
     let view = pair[0].partition.view();
     let (mut found, mut next) = (Vec::new(), None);
     loop {
-        let page = view.export_edges(next.as_ref(), 1).expect("reads");
+        let page = view.export_edges(next.as_ref(), 1, false).expect("reads");
         found.extend(
             page.edges
                 .iter()
@@ -366,7 +366,7 @@ fn a_retired_partition_accepts_nothing() {
     assert!(driven.partition.is_retired());
     let refused = driven
         .partition
-        .accept_local(A, &[evidence(2, "a", "c", 1.0)]);
+        .accept_local(A, &[evidence(2, "a", "c", 1.0)], || true);
     assert!(matches!(refused, Err(LocalError::Dropped { .. })));
 }
 

@@ -12,7 +12,7 @@ use crate::history::{HistoryCommand, Position};
 use crate::partition::{ChangeQuery, Direction, Partition, PartitionOptions, RequestBounds};
 use crate::split::{SplitCommand, SplitStage};
 use crate::storage::{Batch, MemoryStorage};
-use crate::transaction::{Observation, Prepare, TransactionId, WriteKeys};
+use crate::transaction::{Observation, Piece, Prepare, TransactionId, WriteKeys};
 use crate::types::{
     ActorId, EdgeKey, HashSlot, Hlc, MemoryHash, OverlayDot, RequestId, SlotRange, Unit,
 };
@@ -42,9 +42,9 @@ pub fn prepare(counter: u64, ops: Vec<Op>) -> PartitionCommand {
 /// Stamped long after every `Prepare`.
 pub fn decide(counter: u64, commit: bool) -> PartitionCommand {
     let id = transaction(counter);
-    PartitionCommand::History {
+    PartitionCommand::Internal {
         stamp: Hlc::from_millis(1_000_000),
-        command: HistoryCommand::Internal(InternalCommand::Decide { id, commit }),
+        command: InternalCommand::Decide { id, commit },
     }
 }
 
@@ -197,8 +197,7 @@ fn at_a_lock_a_prepare_conflicts_a_commit_waits_and_a_retry_gets_its_outcome() {
     let read = premises(&driven, vec![Observation::Version(MemoryHash::of("a"))]);
     let reader = commit(1, read, vec![create("b")]);
     let writer = commit(2, premises(&driven, Vec::new()), vec![update("a")]);
-    let commands =
-        [reader, writer].map(|it| PartitionCommand::from(InternalCommand::Commit(Box::new(it))));
+    let commands = [reader, writer].map(|it| PartitionCommand::Commit(Box::new(it)));
     let holders = commands
         .clone()
         .map(|it| answer(&mut driven, it).lock_holder());
@@ -217,7 +216,10 @@ fn a_locked_write_leaves_the_rest_of_its_run_as_it_would_be_alone() {
         [(1, "a"), (2, "b"), (3, "c")].map(|(counter, name)| write(counter, vec![create(name)]));
     let bytes = commands.each_ref().map(bytes_of);
     let run = Vec::from_iter(commands.iter().zip(bytes.iter().map(Vec::as_slice)));
-    let applied = together.partition.apply_run(&run, Batch::new()).unwrap();
+    let applied = together
+        .partition
+        .apply_run(&run, Batch::new(), &crate::index::Alone)
+        .unwrap();
     assert_eq!(applied, commands.map(|it| alone.apply(it)));
     assert_eq!(together.partition.summary(), alone.partition.summary());
     assert_eq!(
@@ -278,7 +280,7 @@ fn a_transaction_that_the_request_table_forgot_still_commits_and_is_later_unknow
     answer(&mut driven, delete_decision(100));
     assert_eq!(
         answer(&mut driven, decide(100, true)),
-        OpOutcome::COMMIT_UNKNOWN
+        OpOutcome::CommitUnknown
     );
     assert_eq!(
         answer(&mut driven, command),
@@ -352,4 +354,62 @@ fn folding_leaves_a_locked_edge_for_its_next_pass() {
     assert_eq!(answer(&mut driven, decide(100, true)), DONE);
     answer(&mut driven, fold);
     assert_eq!(driven.partition.status().folded_edges, 2);
+}
+
+fn piece(counter: u64, number: u32, op: Op) -> PartitionCommand {
+    let whole = prepare(counter, vec![op]).prepare().cloned().unwrap();
+    InternalCommand::PreparePiece(
+        Box::new(whole),
+        Piece {
+            number,
+            is_last: number == 2,
+            total: 3,
+        },
+    )
+    .into()
+}
+
+#[test]
+fn pieces_apply_one_by_one_and_stay_locked_until_the_last_even_after_a_restart() {
+    let (mut driven, names) = (Driven::new(), ["a", "b", "c"]);
+    assert_eq!(answer(&mut driven, piece(100, 1, create("b"))), CONFLICT);
+    for (number, name) in (0..).zip(names).flat_map(|it| [it; 2]) {
+        assert_eq!(answer(&mut driven, piece(100, number, create(name))), DONE);
+    }
+    assert_eq!(driven.partition.locks().len(), 1);
+    for (applied, commit) in [(1, true), (2, false), (3, false)] {
+        let early = write(50, vec![create("a")]);
+        assert_eq!(
+            answer(&mut driven, early),
+            OpOutcome::Locked(transaction(100))
+        );
+        let outcomes = driven.apply(decide(100, commit)).outcomes;
+        assert_eq!((&outcomes[0].1, outcomes.len() > 1), (&DONE, applied < 3));
+        driven.reopen(None);
+        driven.assert_scrubs();
+        assert_eq!(
+            names.map(|it| has(&driven, it)),
+            [0, 1, 2].map(|it| it < applied)
+        );
+    }
+    assert_eq!(answer(&mut driven, piece(100, 2, create("c"))), CONFLICT);
+    assert!(driven.partition.locks().is_empty());
+}
+
+#[test]
+fn an_abort_removes_all_pieces_and_later_ones_are_refused() {
+    let mut driven = Driven::new();
+    for (number, name) in [(0, "a"), (1, "b")] {
+        assert_eq!(answer(&mut driven, piece(100, number, create(name))), DONE);
+    }
+    assert_eq!(answer(&mut driven, piece(101, 0, create("b"))), CONFLICT);
+    assert_eq!(answer(&mut driven, decide(100, false)), CONFLICT);
+    for late in [
+        piece(100, 0, create("a")),
+        piece(100, 2, create("c")),
+        decide(100, true),
+    ] {
+        assert_eq!(answer(&mut driven, late), CONFLICT);
+    }
+    assert!(!has(&driven, "a") && !driven.partition.has_transactions());
 }

@@ -106,7 +106,7 @@ fn every_operation() -> Vec<Op> {
 fn commands_keep_their_bytes() {
     let (id, commit) = (transaction(100), true);
     let commands = [
-        prepare(100, every_operation()).carried().unwrap().clone(),
+        prepare(100, every_operation()).internal().unwrap().clone(),
         InternalCommand::Decide { id, commit },
         InternalCommand::Resolve { id, commit },
         InternalCommand::DeleteDecisions(vec![id]),
@@ -149,7 +149,7 @@ fn records_keep_their_bytes() {
     ];
     driven.apply(prepare(100, ops));
     let [lock, writes] =
-        [keys::lock(P, id), keys::prepared(P, id)].map(|key| stored(&driven, &key));
+        [keys::lock(P, id, 0), keys::prepared(P, id, 0)].map(|key| stored(&driven, &key));
     driven.apply(decide(100, true));
     let decision = stored(&driven, &keys::decision(P, id));
     assert_eq!(

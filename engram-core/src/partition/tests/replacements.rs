@@ -63,7 +63,9 @@ fn local(driven: &Driven, counter: u64, to: &str, change: EdgeChange) -> Vec<Ove
         relation: relation("r"),
         change,
     };
-    let accepted = driven.partition.accept_local(ActorId([1; 16]), &[change]);
+    let accepted = driven
+        .partition
+        .accept_local(ActorId([1; 16]), &[change], || true);
     accepted.unwrap()
 }
 

@@ -77,7 +77,7 @@ fn a_crew_changes_nothing_in_a_large_run() {
     let logged = Vec::from_iter(commands.iter().zip(bytes.iter().map(Vec::as_slice)));
     let applied = shared
         .partition
-        .apply_run_with(&logged, Batch::new(), &Backwards);
+        .apply_run(&logged, Batch::new(), &Backwards);
     assert_eq!(applied.unwrap(), expected);
     shared.assert_scrubs();
     let state = |it: &Driven| {
@@ -107,7 +107,7 @@ proptest! {
         let (mut rest, mut together) = (&logged[..], Vec::new());
         for length in lengths {
             let (run, others) = rest.split_at(length.min(rest.len()));
-            let applied = driven.partition.apply_run(run, Batch::new());
+            let applied = driven.partition.apply_run(run, Batch::new(), &crate::index::Alone);
             together.extend(applied.expect("applies"));
             rest = others;
         }

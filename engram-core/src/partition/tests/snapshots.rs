@@ -56,7 +56,7 @@ fn local(driven: &Partition) {
         },
     };
     driven
-        .accept_local(ActorId([5; 16]), &[change])
+        .accept_local(ActorId([5; 16]), &[change], || true)
         .expect("accepts");
 }
 

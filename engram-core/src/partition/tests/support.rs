@@ -10,8 +10,8 @@ use crate::command::{
 };
 use crate::load::LOAD_SEQUENCE;
 use crate::partition::{
-    CacheError, CacheKey, Direction, Neighbors, NeighborsQuery, Parents, Partition,
-    PartitionOptions, RecallQuery, Restored, Verify,
+    Direction, Neighbors, NeighborsQuery, Parents, Partition, PartitionOptions, RecallQuery,
+    Restored, Verify,
 };
 use crate::storage::{Batch, Durability, MemoryStorage, Storage};
 use crate::types::{
@@ -130,9 +130,9 @@ pub const CODES: [IndexCodes; 4] = [
 ];
 
 pub fn set_codes(codes: IndexCodes, map_index: u64) -> PartitionCommand {
-    PartitionCommand::History {
+    PartitionCommand::Internal {
         stamp: Hlc::from_millis(1_000),
-        command: crate::history::HistoryCommand::SetCodes { codes, map_index },
+        command: crate::command::InternalCommand::SetCodes { codes, map_index },
     }
 }
 
@@ -209,7 +209,8 @@ impl Driven {
         let shared: Arc<dyn Storage> = Arc::new(self.storage.clone());
         let mut index = index;
         let source = index.as_mut().map(|index| index as &mut dyn std::io::Read);
-        self.partition = Partition::open_with(shared, P, source, self.options).expect("opens");
+        self.partition =
+            Partition::open_among(shared, P, source, (self.options, &|_| None)).expect("opens");
         self.replay();
     }
 
@@ -226,24 +227,6 @@ impl Driven {
         self.partition = opened.partition;
         self.replay();
         opened.checkpoint
-    }
-
-    /// The cache file of the partition as it is now.
-    pub fn cache_file(&self) -> Vec<u8> {
-        let (cache, mut file) = (self.partition.cache(), Vec::new());
-        let cache = cache.expect("there is something to cache");
-        cache.write_to(&mut file).expect("writes");
-        file
-    }
-
-    pub fn reopen_cached(&mut self, mut file: &[u8]) -> Result<CacheKey, CacheError> {
-        let storage = Arc::new(self.storage.clone());
-        let among = (self.options, &(|_| None) as Parents<'_>);
-        let opened = Partition::open_cached(storage, P, None, Some(&mut file), among);
-        let opened = opened.expect("opens");
-        self.partition = opened.partition;
-        self.replay();
-        opened.cache.expect("the file is read")
     }
 
     pub fn replay(&mut self) {

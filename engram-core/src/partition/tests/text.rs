@@ -30,7 +30,10 @@ fn matching(driven: &Driven, words: &str) -> Vec<MemoryHash> {
 }
 
 fn cached(driven: &Driven, content: &str) -> Option<Vec<f32>> {
-    let mut found = driven.partition.cached_vectors(&[key(content)]).unwrap();
+    let mut found = driven
+        .partition
+        .cached_vectors(None, &[key(content)])
+        .unwrap();
     found.pop().map(|(_, vector)| vector)
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::support::{
     CLIENT, Driven, P, associate, bytes_of, dissociate, id, relation, remember, write,
 };
-use crate::command::{InternalCommand, Op, OpOutcome, PartitionCommand, Rejection, Write};
+use crate::command::{Op, OpOutcome, PartitionCommand, Rejection, Write};
 use crate::history::HistoryOutcome;
 use crate::partition::indexes::attributes::{Attributes, Budget};
 use crate::partition::{Direction, GraphAnswer, GraphQuestion, WholeRecord};
@@ -75,8 +75,8 @@ pub(super) fn commit(counter: u64, premises: Premises, ops: Vec<Op>) -> Commit {
 }
 
 fn outcome(driven: &mut Driven, commit: Commit) -> OpOutcome {
-    let command = InternalCommand::Commit(Box::new(commit));
-    driven.apply(command.into()).outcomes.remove(0).1
+    let command = PartitionCommand::Commit(Box::new(commit));
+    driven.apply(command).outcomes.remove(0).1
 }
 
 fn has(driven: &Driven, name: &str) -> bool {
@@ -223,7 +223,10 @@ fn a_unique_constraint_holds_within_a_request_and_within_a_run() {
     ];
     let bytes = run.each_ref().map(bytes_of);
     let logged = Vec::from_iter(run.iter().zip(&bytes).map(|(it, bytes)| (it, &bytes[..])));
-    driven.partition.apply_run(&logged, Batch::new()).unwrap();
+    driven
+        .partition
+        .apply_run(&logged, Batch::new(), &crate::index::Alone)
+        .unwrap();
     let stored = ["c", "d", "e", "f", "g", "{other}h"].map(|name| has(&driven, name));
     assert_eq!(stored, [false, true, false, false, true, true]);
 }
@@ -313,7 +316,7 @@ fn columns_and_records_show_the_same_edges() {
             };
             let stored = driven.partition.record_view().answer(&question).unwrap();
             assert_eq!(ask(driven, &question), stored);
-            let GraphAnswer::Neighbors(lists) = stored else {
+            let GraphAnswer::Neighbors(lists, _) = stored else {
                 panic!("no neighbours");
             };
             Vec::from_iter(lists.iter().map(Vec::len))

@@ -1,9 +1,10 @@
-//! The reads by which an index outside the partition follows its changes (ADR 0052). Where the tracker has no answer,
-//! the index reads everything again.
+//! The reads by which a new constraint follows the changes of a partition. Where the tracker has no answer, it reads
+//! everything again.
 
 use std::collections::BTreeSet;
 
 use super::GraphView;
+use crate::history::Subject;
 use crate::keys::KeyRange;
 use crate::keys::history::{Table, edge_name, parse_edge_name};
 use crate::limits::CHANGES_FOLLOWED_MAX;
@@ -14,44 +15,34 @@ use crate::storage::{Family, StorageError};
 use crate::types::{EdgeKey, MemoryHash, Sequence};
 
 impl GraphView {
-    /// Ascending: at least the memories that differ between this state and another. In a scope, those that are gone may
-    /// be of any.
-    pub(super) fn changed_memories(&self, other: Sequence) -> Option<Vec<MemoryHash>> {
-        let changes = self.changes.between(self.view.sequence(), other)?;
-        let memories = changes.into_iter().filter_map(|it| match it {
-            Change::NewMemory(hash) | Change::Memory(hash) => Some(hash),
-            Change::EdgeProperties(_) => None,
-        });
-        let memories = memories.filter(|it| self.is_member(*it) != Some(false));
-        Some(BTreeSet::from_iter(memories).into_iter().collect())
-    }
-
-    /// The same for the properties of edges, each with whether [`Self::edges_with_properties`] would take it.
-    pub(super) fn changed_edges(
+    /// Ascending: at least the memories, and the edges with properties, that differ between this state and another. In a
+    /// scope, those that are gone may be of any.
+    pub(super) fn changed(
         &self,
         other: Sequence,
-    ) -> Result<Option<Vec<(EdgeKey, bool)>>, StorageError> {
+        with_edges: bool,
+    ) -> Result<Option<Vec<Subject>>, StorageError> {
         let Some(changes) = self.changes.between(self.view.sequence(), other) else {
             return Ok(None);
         };
-        let mut edges = BTreeSet::new();
+        let (mut memories, mut edges) = (BTreeSet::new(), BTreeSet::new());
         for change in changes {
             match change {
-                Change::EdgeProperties(key) if self.is_member(key.from) != Some(false) => {
-                    edges.insert(key);
-                }
                 // An edge belongs to a scope only while its source exists.
-                Change::NewMemory(hash) if self.is_member(hash) == Some(true) => {
+                Change::NewMemory(hash) if with_edges && self.is_member(hash) == Some(true) => {
                     let keys = self.keys_in(&self.properties_from(hash));
                     edges.extend(keys.collect::<Result<Vec<_>, _>>()?);
+                    memories.insert(hash);
                 }
-                _ => {}
+                Change::NewMemory(hash) | Change::Memory(hash) => memories.extend([hash]),
+                Change::EdgeProperties(key) => edges.extend(with_edges.then_some(key)),
             }
         }
-        let is_taken = |key: &EdgeKey| self.scope.is_none() || self.is_member(key.from).is_some();
-        let edges = edges.into_iter().map(|key| (is_taken(&key), key));
-        let edges = Vec::from_iter(edges.map(|(is_taken, key)| (key, is_taken)));
-        Ok((edges.len() <= CHANGES_FOLLOWED_MAX).then_some(edges))
+        let is_known = edges.len() <= CHANGES_FOLLOWED_MAX;
+        let all =
+            (memories.into_iter().map(Subject::Memory)).chain(edges.into_iter().map(Subject::Edge));
+        let shown = all.filter(|it| self.is_member(it.home()) != Some(false));
+        Ok(is_known.then(|| shown.collect()))
     }
 
     /// Whether a memory is in the view's scope. `None` without a scope, or if the memory is not stored.

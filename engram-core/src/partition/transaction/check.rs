@@ -55,18 +55,16 @@ impl Partition {
     }
 
     /// The keys of all changes since a view of this partition, and of all locks.
-    #[doc(hidden)]
     #[must_use]
     pub fn unsettled(&self, pin: &ChangePin) -> WriteKeys {
         let Some(later) = self.since(pin) else {
             return WriteKeys::everything();
         };
         let locked = later.locks.iter().map(|it| &it.keys);
-        WriteKeys::union(later.runs.keys().chain(locked))
+        WriteKeys::summary(locked.chain(later.runs.keys()))
     }
 
     /// Whether the reads of a view of this partition have held ever since, and no other transaction is about to change them.
-    #[doc(hidden)]
     #[must_use]
     pub fn check(&self, pin: &ChangePin, reads: &ReadKeys, own: Option<TransactionId>) -> Verdict {
         let Some(Later { runs, locks, state }) = self.since(pin) else {
@@ -88,14 +86,12 @@ impl Partition {
     }
 
     /// Whether a view may still be checked.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_pinned_views(&self) -> bool {
         self.change_tracker.conflicts.has_pins()
     }
 
     /// Makes the checks of all views so far fail. A purge in a parent changes what its branch shows.
-    #[doc(hidden)]
     pub fn discard_change_ring(&self) {
         self.change_tracker.conflicts.reset();
     }
@@ -115,7 +111,7 @@ impl GraphView {
 
     #[must_use]
     pub fn locked_keys(&self) -> WriteKeys {
-        WriteKeys::union(self.locks.iter().map(|it| &it.keys))
+        WriteKeys::summary(self.locks.iter().map(|it| &it.keys))
     }
 
     /// A transaction that is about to change what a commit has read. This state must satisfy the premises.

@@ -17,7 +17,6 @@ use crate::types::{Memory, MemoryHash, Value, Values};
 use crate::value::{PropertiesRef, ValueRef};
 
 /// The values of a memory or of an edge under the keys of one constraint. Field order is its format.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Claim {
     scope: Option<String>,
@@ -27,7 +26,6 @@ pub struct Claim {
 }
 
 /// What one partition knows about some claims. Variant order is its format.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClaimAnswer {
     /// Those that one of its memories has.
@@ -230,7 +228,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage or an index cannot be read.
-    #[doc(hidden)]
     pub fn answer_claims(
         &self,
         claims: &[Claim],

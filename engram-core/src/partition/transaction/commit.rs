@@ -42,7 +42,7 @@ impl Partition {
             if let Some(holder) = before.blocking_lock(&commit.premises)?
                 && !planted!("commit-ignores-locks")
             {
-                return unchanged(step, OpOutcome::locked(holder));
+                return unchanged(step, OpOutcome::Locked(holder));
             }
             let mut trial = step.again(applier);
             outcome = trial.apply_transaction(&commit.edges, write, &before)?;

@@ -12,7 +12,6 @@ use crate::types::{Memory, MemoryId, Sequence, Values};
 use crate::value::{join_properties, split_properties};
 
 /// Field order is its format.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StoredSchema {
     /// `None` if the partition has no record.
@@ -32,7 +31,6 @@ impl StoredSchema {
 
 impl Partition {
     /// Whether it has the space's schema, or a copy. Reads no record.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_space_schema(&self) -> bool {
         self.published
@@ -46,16 +44,13 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn space_schema(&self) -> Result<StoredSchema, StorageError> {
         let (view, hash) = (self.record_view(), schema_hash(None));
-        let record = view.view.unexpired(hash)?.map(|it| it.memory);
+        let record = view.schema(hash)?;
         let is_locked = view.locks().iter().any(|it| it.holds_memory(hash));
         Ok(StoredSchema {
             version: record.as_ref().map(|it| it.version),
-            properties: record
-                .map(|it| join_properties(it.properties, it.values))
-                .unwrap_or_default(),
+            properties: record.map(|it| it.properties.clone()).unwrap_or_default(),
             is_locked,
         })
     }
@@ -63,7 +58,6 @@ impl Partition {
 
 impl PartitionView {
     /// Returns a scope's schema together with what it inherits, as a copy outside its space needs it.
-    #[doc(hidden)]
     pub fn standalone_schema(&self, scope: &Scope) -> Result<Option<Memory>, StorageError> {
         Ok(self.standalone_schema_record(scope)?.map(|it| it.memory))
     }

@@ -11,7 +11,6 @@ use crate::partition::records::read;
 use crate::planted::Limit;
 use crate::scope::Scope;
 use crate::storage::StorageError;
-use crate::transaction::schema_hash;
 use crate::types::{EdgeKey, MemoryHash, Value, Values};
 
 /// Keys that are listed at a time.
@@ -45,7 +44,7 @@ impl GraphView {
 
 impl Records<'_> {
     /// The subjects in which the logged and the shown records may differ. Neither expiry nor the overlay adds a property.
-    pub fn unlogged_changes(&self, shape: &Shape) -> Vec<Subject> {
+    pub(crate) fn unlogged_changes(&self, shape: &Shape) -> Vec<Subject> {
         let GraphView {
             view, attributes, ..
         } = self.graph;
@@ -176,16 +175,6 @@ impl GraphView {
         })
     }
 
-    /// The properties of the schema of a scope, or of the space.
-    pub(in crate::partition) fn schema_of(
-        &self,
-        scope: Option<&str>,
-    ) -> Result<Option<Values>, StorageError> {
-        Ok(self
-            .node(schema_hash(scope), false)?
-            .map(|it| it.properties))
-    }
-
     /// Whether the partition has a memory in any scope.
     #[must_use]
     pub fn has_scopes(&self) -> bool {
@@ -193,7 +182,6 @@ impl GraphView {
     }
 
     /// The first `limit` scopes from the name `first` on, ascending. Expired memories count until they are removed.
-    #[doc(hidden)]
     #[must_use]
     pub fn scope_names_from(&self, first: &str, limit: usize) -> Vec<std::sync::Arc<str>> {
         self.attributes.scope_names_from(first, limit)

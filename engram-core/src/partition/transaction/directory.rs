@@ -4,6 +4,7 @@
 //! What must hold: while any partition's directory is complete, every other one is open. An open partition gains a listed
 //! value only under a lock whose owner enters it before the check, or at its home. Any other write closes the directory first.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -16,8 +17,8 @@ use crate::partition::writes::step::Step;
 use crate::partition::{Applier, Partition};
 use crate::planted;
 use crate::storage::{Family, StorageError};
-use crate::transaction::{DirectoryCommand, Observation, UniqueKey, schema_hash};
-use crate::types::{HashSlot, Hlc, Memory, PartitionId};
+use crate::transaction::{DirectoryCommand, Observation, SCHEMA_LABEL, UniqueKey, schema_hash};
+use crate::types::{HashSlot, Hlc, Memory, PartitionId, Values};
 
 /// The values that one transaction enters for one partition. One that gains more closes the directory.
 const ENTERED_VALUES_MAX: usize = 200_000;
@@ -25,23 +26,24 @@ const ENTERED_VALUES_MAX: usize = 200_000;
 const STALE_ENTRIES_MAX: planted::Limit = planted::limit(4_096, 16);
 
 /// A slot of the home of a value, by its [`Claim::digest`].
-#[doc(hidden)]
 #[must_use]
 pub fn home_slot(digest: u128) -> HashSlot {
     HashSlot((digest >> (u128::BITS - crate::limits::HASH_SLOTS.ilog2())) as u16)
 }
 
 /// The constraints of a space's schema under which at most one node has a value.
-pub(super) fn listable_keys(schema: Option<&Memory>) -> Vec<UniqueKey> {
-    let Some(schema) = schema else {
-        return Vec::new();
-    };
-    let (mut keys, of_each_scope) = (
-        UniqueKey::of_schema(schema),
-        UniqueKey::marked_for_scopes(&schema.values),
-    );
-    keys.retain(|it| !it.is_on_edges && !of_each_scope.contains(it));
-    keys
+pub(super) fn listable_keys(schema: &Values) -> impl Iterator<Item = UniqueKey> {
+    let of_each_scope = UniqueKey::marked_for_scopes(schema);
+    UniqueKey::of_properties(schema)
+        .filter(move |it| !it.is_on_edges && !of_each_scope.contains(it))
+}
+
+/// Whether a directory may list all of these constraints. It parses the schema only until it has found them.
+fn are_listable(keys: &[UniqueKey], schema: Option<&Memory>) -> bool {
+    let mut missing = BTreeSet::from_iter(keys);
+    let schema = schema.filter(|it| it.labels.contains(SCHEMA_LABEL));
+    let mut listable = schema.into_iter().flat_map(|it| listable_keys(&it.values));
+    missing.is_empty() || listable.any(|it| missing.remove(&it) && missing.is_empty())
 }
 
 impl Directory {
@@ -70,8 +72,7 @@ impl Directory {
         for (hash, touched) in step.changes.memories.iter().filter(|it| it.1.is_changed()) {
             let [before, after] = [touched.before(), touched.now()].map(|it| Some(&it?.memory));
             if *hash == schema_hash(None) {
-                let kept = listable_keys(after);
-                self.keys.iter().all(|it| kept.contains(it)).then_some(())?;
+                are_listable(&self.keys, after).then_some(())?;
             }
             for claim in self.keys.iter().filter_map(|it| Claim::of(after?, it)) {
                 if !before.is_some_and(|it| claim.is_held_by(it)) {
@@ -89,21 +90,19 @@ impl Directory {
         }
         let gains = self.gains(trial);
         let gains = gains.filter(|it| it.len() <= ENTERED_VALUES_MAX);
-        let mut digests = gains.ok_or_else(|| OpOutcome::unlisted(self.epoch))?;
+        let mut digests = gains.ok_or(OpOutcome::Unlisted(self.epoch))?;
         digests.retain(|it| !trial.state.slots.contains(home_slot(*it)));
         Ok(digests)
     }
 }
 
 impl Partition {
-    #[doc(hidden)]
     #[must_use]
     pub fn directory(&self) -> Arc<Directory> {
         Arc::clone(&self.published.read().directory)
     }
 
     /// This replica answers no lookup by a unique value while the flag is set, because a repair may have lost entries.
-    #[doc(hidden)]
     pub fn doubt_directory_while(&self, flag: Arc<AtomicBool>) {
         self.directory_doubt.get_or_init(|| flag);
     }
@@ -113,7 +112,6 @@ impl Partition {
     }
 
     /// The epoch of its directory, if that is open although the partition has a scope.
-    #[doc(hidden)]
     #[must_use]
     pub fn directory_beside_scopes(&self) -> Option<u64> {
         let published = self.published.read();
@@ -132,9 +130,9 @@ impl Partition {
         let directory = Some(self.directory()).filter(|it| it.is_open())?;
         let is_vouched_for = |gains: Vec<u128>| {
             let mut vouched = Vec::new();
-            match command.carried() {
+            match (command, command.internal()) {
                 _ if gains.is_empty() => {}
-                Some(InternalCommand::Commit(commit)) => {
+                (PartitionCommand::Commit(commit), _) => {
                     for (observation, _) in commit.premises.observed.iter().flatten() {
                         if let Observation::Unique(label, values) = observation {
                             vouched.push(Claim::new(label.clone(), values.clone()).digest());
@@ -142,7 +140,7 @@ impl Partition {
                     }
                     vouched.retain(|it| step.state.slots.contains(home_slot(*it)));
                 }
-                Some(InternalCommand::Claimed(it))
+                (_, Some(InternalCommand::Claimed(it)))
                     if applier.locks.get(it.reservation).is_some() =>
                 {
                     let free = it.verdicts.iter().filter(|it| it.holder.is_none());
@@ -154,7 +152,8 @@ impl Partition {
             gains.iter().all(|it| vouched.binary_search(it).is_ok())
         };
         let passes = directory.gains(step).is_some_and(is_vouched_for);
-        (!passes && !planted!("directory-stays-open")).then(|| OpOutcome::unlisted(directory.epoch))
+        (!passes && !planted!("directory-stays-open"))
+            .then_some(OpOutcome::Unlisted(directory.epoch))
     }
 
     pub(in crate::partition) fn apply_directory(
@@ -192,7 +191,7 @@ impl Partition {
             // The holder has its lock already, so the scan of a later epoch finds the values.
             DirectoryCommand::Enter { .. } if !before.takes_entries() => {}
             DirectoryCommand::Enter { .. } if before.is_overgrown(step.state.memories) => {
-                return Ok(OpOutcome::unlisted(before.epoch));
+                return Ok(OpOutcome::Unlisted(before.epoch));
             }
             DirectoryCommand::Enter {
                 ref entries,
@@ -252,9 +251,8 @@ impl Step<'_> {
     fn has_constraints(&self, keys: &[UniqueKey]) -> Result<bool, StorageError> {
         let hash = schema_hash(None);
         let schema = read::memory(self.reader, self.partition, hash)?;
-        let listable = listable_keys(schema.as_ref().map(|it| &it.memory));
         let is_locked = self.locks.iter().any(|it| it.holds_memory(hash));
-        Ok(!is_locked && keys.iter().all(|it| listable.contains(it)))
+        Ok(!is_locked && are_listable(keys, schema.as_ref().map(|it| &it.memory)))
     }
 
     /// Returns how many entries are new. It writes the others too, so that an earlier `Prune` misses them.

@@ -16,7 +16,9 @@ use crate::partition::{Direction, Partition};
 use crate::scope::split_id;
 use crate::storage::StorageError;
 use crate::transaction::requirements::Requirement;
-use crate::transaction::{Lookup, SCHEMA_LABEL, UniqueKey, is_schema, is_schema_copy, schema_hash};
+use crate::transaction::{
+    DigestPage, Lookup, SCHEMA_LABEL, UniqueKey, is_schema, is_schema_copy, schema_hash,
+};
 use crate::types::{EdgeKey, Memory, MemoryHash, Value, Values};
 use crate::value::ValueRef;
 
@@ -37,7 +39,6 @@ pub struct Duplicate {
 }
 
 impl Duplicate {
-    #[doc(hidden)]
     #[must_use]
     pub fn new(
         scope: Option<String>,
@@ -57,7 +58,6 @@ impl Duplicate {
 
 /// One step of the search in a space of several partitions. Each `schema` is the properties of the space's schema,
 /// since a partition's copy may lag behind a merge or a sync. Field and variant order is the format.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum DuplicateQuestion {
     /// The original of the space's schema.
@@ -65,11 +65,10 @@ pub enum DuplicateQuestion {
     InScopes {
         schema: Values,
     },
-    /// The lowest digests of constrained values outside the scopes, behind `after`. One that repeats is listed twice.
+    /// Fills an empty page with the digests of the constrained values outside the scopes.
     Digests {
         schema: Values,
-        after: Option<u64>,
-        limit: usize,
+        page: DigestPage,
     },
     Holders {
         schema: Values,
@@ -80,19 +79,17 @@ pub enum DuplicateQuestion {
 }
 
 /// Each question fills its own field.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct DuplicateAnswer {
     pub schema: Option<Values>,
     pub duplicates: Vec<Duplicate>,
-    pub digests: Vec<u64>,
+    pub digests: DigestPage,
     /// By the whole digest of the constraint and the values.
     pub holders: BTreeMap<u128, ValueHolders>,
     pub ids: BTreeMap<MemoryHash, String>,
 }
 
 /// The first memories or edges with the same values under a constraint. The target of an edge may not exist.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ValueHolders {
     pub constraint: String,
@@ -210,7 +207,10 @@ impl<'a> State<'a> {
         of_space: &Values,
         is_whole_space: bool,
     ) -> Result<Vec<Duplicate>, StorageError> {
-        let (of_each, mut found) = (UniqueKey::of_properties(of_space), Vec::new());
+        let (of_each, mut found) = (
+            Vec::from_iter(UniqueKey::of_properties(of_space)),
+            Vec::new(),
+        );
         let inherited = Requirement::of_schema(of_space);
         let mut scopes = self.scopes(!of_each.is_empty() || !inherited.is_empty())?;
         if self.view.scope.is_none() {
@@ -367,11 +367,11 @@ impl<'a> State<'a> {
     /// Visits all that the space's constraints cover outside the scopes.
     fn visit_unscoped(&self, schema: &Values, visit: Visit<'_>) -> Result<(), StorageError> {
         let changed = Vec::from_iter(self.memories.iter().copied());
-        for constraint in &UniqueKey::of_properties(schema) {
+        for constraint in UniqueKey::of_properties(schema) {
             let mut search = Search {
                 state: self,
                 scope: &None,
-                constraint,
+                constraint: &constraint,
                 spans_partitions: true,
                 visit: &mut *visit,
             };
@@ -390,20 +390,14 @@ impl<'a> State<'a> {
             DuplicateQuestion::InScopes { schema } => {
                 answer.duplicates = self.duplicates(schema, false)?;
             }
-            DuplicateQuestion::Digests {
-                schema,
-                after,
-                limit,
-            } => {
-                let mut all = Vec::<u64>::new();
+            DuplicateQuestion::Digests { schema, page } => {
+                answer.digests.clone_from(page);
                 self.visit_unscoped(schema, &mut |constraint, _, values| {
-                    let digest = Some(value_digest(constraint, &values) as u64);
-                    all.extend(digest.filter(|_| digest > *after));
+                    answer
+                        .digests
+                        .push(value_digest(constraint, &values) as u64);
                     Ok(())
                 })?;
-                all.sort_unstable();
-                let runs = all.chunk_by(|a, b| a == b).take(*limit);
-                answer.digests = runs.flat_map(|run| run.iter().take(2).copied()).collect();
             }
             DuplicateQuestion::Holders { schema, digests } => {
                 self.visit_unscoped(schema, &mut |constraint, subject, values| {
@@ -554,7 +548,6 @@ impl GraphView {
 
 impl Partition {
     /// Whether it has indexes or constraints, in any scope.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_schema(&self) -> bool {
         let view = self.record_view();
@@ -565,7 +558,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read, and as [`Self::plan_merge`].
-    #[doc(hidden)]
     pub fn duplicates(&self, merge: Option<&MergeSpec>) -> Result<Vec<Duplicate>, HistoryError> {
         let merger = merge.map(|spec| Merger::open(&self.store.view(), self.id, spec));
         let (merger, view) = (merger.transpose()?, self.record_view());
@@ -576,7 +568,6 @@ impl Partition {
     ///
     /// # Errors
     /// As [`Self::duplicates`].
-    #[doc(hidden)]
     pub fn answer_duplicates(
         &self,
         question: &DuplicateQuestion,

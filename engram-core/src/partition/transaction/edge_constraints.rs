@@ -4,28 +4,23 @@
 //! turned back with its claims, and takes the verdicts of all partitions, its own included.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::once;
+use std::sync::Arc;
 
 use super::unique::{Uniquely, taken, unsatisfied};
 use super::{Claim, GraphView};
 use crate::command::Op;
 use crate::edges::SOURCE;
 use crate::partition::Partition;
-use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::scope::split_id;
 use crate::storage::StorageError;
-use crate::transaction::requirements::Requirement;
-use crate::transaction::{ClaimVerdict, UniqueKey, schema_hash};
+use crate::transaction::requirements::{Constraints, Requirement};
+use crate::transaction::{ClaimVerdict, schema_hash};
 use crate::types::{EdgeKey, MemoryId, Relation, Value, Values};
 
 /// The edges that a search for holders lists at a time.
 const PAGE_EDGES: usize = 4_096;
-
-/// The constraints on the edges out of the memories of one scope.
-pub(super) struct EdgeRules {
-    unique: Vec<UniqueKey>,
-    required: Vec<Requirement>,
-}
 
 /// What an operation does to the properties of one edge.
 enum Edit<'a> {
@@ -102,31 +97,20 @@ fn edge_name(from: &str, to: &str) -> String {
     format!("{} -> {}", split_id(from).1, split_id(to).1)
 }
 
-impl EdgeRules {
-    pub fn of(schemas: &[Values]) -> Self {
-        let unique = schemas.iter().flat_map(UniqueKey::of_properties);
-        Self {
-            unique: unique.filter(|it| it.is_on_edges).collect(),
-            required: schemas.iter().flat_map(Requirement::of_edges).collect(),
-        }
-    }
-
-    fn cover(&self, kind: &str) -> bool {
-        self.unique.iter().any(|it| it.label == kind)
-            || self.required.iter().any(|it| it.label == kind)
-    }
-
+impl EdgeClaims<'_> {
     /// Why one operation may not write these edges out of `from`.
     pub fn obstacle(
-        &self,
+        &mut self,
         step: &mut Step<'_>,
         (from, writes): (&MemoryId, &[EdgeWrite<'_>]),
-        claims: &mut EdgeClaims<'_>,
+        rules: &[Arc<Constraints>],
     ) -> Result<Option<Uniquely>, StorageError> {
         let (scope, mut granted) = (split_id(from.as_str()).0, BTreeMap::new());
         for EdgeWrite(to, relation, edit) in writes {
             let kind = relation.type_name();
-            if !self.cover(kind) {
+            let (unique, required) =
+                Constraints::on(rules.iter().map(|it| &**it), true, &once(kind));
+            if unique.is_empty() && required.is_empty() {
                 continue;
             }
             let key = EdgeKey::of(from, to, relation);
@@ -135,11 +119,10 @@ impl EdgeRules {
             let Some(after) = edit.after(before.as_ref()) else {
                 continue;
             };
-            let mut required = self.required.iter();
-            if let Some(unmet) = required.find(|it| !it.is_met_by_edge(kind, &after)) {
+            if let Some(unmet) = required.iter().find(|it| !it.is_met_by_edge(kind, &after)) {
                 return Ok(Some(unsatisfied(unmet)));
             }
-            for constraint in self.unique.iter().filter(|it| it.label == kind) {
+            for constraint in unique {
                 let claim_of = |values| Claim::of_edge(scope, kind, &constraint.keys, values);
                 let Some(claim) = claim_of(&after) else {
                     continue;
@@ -148,17 +131,17 @@ impl EdgeRules {
                 if (before.as_ref().and_then(claim_of)).is_some_and(|it| it.digest() == digest) {
                     continue;
                 }
-                let verdict = claims.verdicts.get(&digest);
-                let holder = (granted.get(&digest).or(claims.granted.get(&digest)))
+                let verdict = self.verdicts.get(&digest);
+                let holder = (granted.get(&digest).or(self.granted.get(&digest)))
                     .or(verdict.and_then(Option::as_ref));
                 if let Some(holder) = holder {
                     return Ok(Some(taken(constraint, holder)));
                 }
-                claims.unclaimed.extend(verdict.is_none().then_some(claim));
+                self.unclaimed.extend(verdict.is_none().then_some(claim));
                 granted.insert(digest, edge_name(from.as_str(), to.as_str()));
             }
         }
-        claims.granted.extend(granted);
+        self.granted.extend(granted);
         Ok(None)
     }
 }
@@ -175,14 +158,11 @@ impl Partition {
             if self.published.read().attributes.row_of(schema).is_none() {
                 continue;
             }
-            let view = self.view();
-            let schema = read::memory(&*view.reader, self.id, schema)?;
-            let required = schema
-                .iter()
-                .flat_map(|it| Requirement::of_edges(&it.memory.values));
-            for requirement in required.filter(|it| it.label == kind) {
-                if !requirement.is_met_by_edge(kind, &view.properties_of(key)?) {
-                    return Ok(Some(requirement));
+            let now = self.record_view();
+            let constraints = now.schema(schema)?.map(|it| it.constraints());
+            for requirement in Constraints::on(constraints.as_deref(), true, &once(kind)).1 {
+                if !requirement.is_met_by_edge(kind, &now.view.properties_of(key)?) {
+                    return Ok(Some(requirement.clone()));
                 }
             }
         }

@@ -51,7 +51,7 @@ fn column_edges(
 
 impl GraphView {
     /// Visits the edges of these types, or of any, whose other end is not known to be missing. They come in the order of
-    /// that end, then of their relation.
+    /// that end, then of their relation. Returns whether it has left an edge out.
     ///
     /// # Errors
     /// When storage cannot be read.
@@ -60,13 +60,18 @@ impl GraphView {
         (memory, heading): (MemoryHash, Heading),
         types: &[String],
         visit: &mut dyn FnMut(Neighbor<'_>),
-    ) -> Result<(), StorageError> {
+    ) -> Result<bool, StorageError> {
+        let mut lacks_end = false;
         let Some(columns) = self.columns()? else {
-            return self.stored_edges((memory, heading), types, &mut |it| {
-                if it.elsewhere.is_some() || self.exists(it.memory) {
-                    visit(it);
-                }
-            });
+            self.stored_edges(
+                (memory, heading),
+                types,
+                &mut |it| match it.elsewhere.is_some() || self.exists(it.memory) {
+                    true => visit(it),
+                    false => lacks_end = true,
+                },
+            )?;
+            return Ok(lacks_end);
         };
         let edges = column_edges(columns, (memory, heading), types);
         let may_leave = heading == Heading::Out && self.scope.is_none();
@@ -83,10 +88,12 @@ impl GraphView {
                         relation,
                         weight: columns.weight(edge),
                     });
+                } else {
+                    lacks_end = true;
                 }
             }
         }
-        Ok(())
+        Ok(lacks_end)
     }
 
     /// The memories whose existence decides which edges an observation finds, the missing ones too.

@@ -28,14 +28,12 @@ impl GraphView {
     ///
     /// # Errors
     /// When storage cannot be read.
-    #[doc(hidden)]
     pub fn embedding(&self, memory: MemoryHash) -> Result<Option<Cow<'_, [f32]>>, StorageError> {
         self.vector(self.vector_id(memory))
     }
 
     /// Shows `visit` the embeddings of nodes, each with its position in a batch. Those from the store are kept for later
     /// scans, within `bytes_max` for the process. `None` if `visit` gives up, or storage cannot be read.
-    #[doc(hidden)]
     pub fn scan_embeddings(
         &self,
         (columns, nodes): (&ColumnView, &[(usize, u32)]),

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::cached::Cached;
 use super::directory::{home_slot, listable_keys};
 use super::id_properties::ID_PROPERTY;
-use super::observe::digest_of;
-use super::{Claim, GraphNode, GraphView};
+use super::observe::{digest_of, memory_digest};
+use super::{Claim, GraphNode, GraphView, SchemaAnswer};
 use crate::partition::records::MemoryRecord;
 use crate::partition::records::directory::{Directory, DirectoryEntry};
 use crate::partition::{LoadState, Partition};
@@ -27,16 +27,24 @@ const CACHED_INDEX_ENTRIES_MAX: usize = 64;
 /// The memories, and the bytes of their contents, that one page of the scan for a directory reads.
 const SCANNED_MEMORIES_MAX: planted::Limit = planted::limit(8_192, 3);
 const SCANNED_BYTES_MAX: usize = 32 << 20;
+/// The unique constraints whose values a directory lists, since each write goes through them. A lookup under a further
+/// one asks every partition.
+const LISTED_CONSTRAINTS_MAX: usize = 128;
 
 /// How a statement names its node.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Sought {
     Unique(Claim),
     Id(MemoryId),
 }
 
-#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Intent {
+    Read,
+    /// With the digest of the space's schema, if the writer has one.
+    Write(Option<u128>),
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Excerpted {
     Found(Box<Excerpt>),
@@ -47,7 +55,6 @@ pub enum Excerpted {
 }
 
 /// The nodes of one partition that have a sought value or id.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Excerpt {
     /// In the order of their hashes.
@@ -58,7 +65,7 @@ pub struct Excerpt {
     /// Only at the home of a value.
     pub entry: Option<DirectoryEntry>,
     /// Only for a statement that writes.
-    pub schema: Option<GraphNode>,
+    pub schema: Option<SchemaAnswer>,
     /// They list all of the above, but only for a statement that writes.
     pub premises: Premises,
 }
@@ -75,7 +82,6 @@ pub enum StoredIds {
 }
 
 /// What decides whether a space can have a directory.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DirectoryStatus {
     pub directory: Directory,
@@ -84,7 +90,6 @@ pub struct DirectoryStatus {
 }
 
 /// The digests of some values that a partition has under a constraint.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ScannedValues {
     pub digests: Vec<u128>,
@@ -142,18 +147,16 @@ impl Partition {
     ///
     /// # Errors
     /// When storage or an index cannot be read.
-    #[doc(hidden)]
-    pub fn excerpt(&self, sought: &Sought, for_write: bool) -> Result<Excerpted, StorageError> {
+    pub fn excerpt(&self, sought: &Sought, intent: Intent) -> Result<Excerpted, StorageError> {
         if self.refuses(sought) {
             return Ok(Excerpted::Unserved);
         }
-        Self::excerpt_of(&self.record_view(), sought, for_write)
+        Self::excerpt_of(&self.record_view(), sought, intent)
     }
 
     /// The same, if it takes only a few small records that are in memory. It does not block.
-    #[doc(hidden)]
     #[must_use]
-    pub fn cached_excerpt(&self, sought: &Sought, for_write: bool) -> Option<Excerpted> {
+    pub fn cached_excerpt(&self, sought: &Sought, intent: Intent) -> Option<Excerpted> {
         if self.refuses(sought) {
             return Some(Excerpted::Unserved);
         }
@@ -163,7 +166,7 @@ impl Partition {
             return None;
         }
         now.view.reader = Arc::new(Cached::new(Arc::clone(&now.view.reader)));
-        Self::excerpt_of(&now, sought, for_write).ok()
+        Self::excerpt_of(&now, sought, intent).ok()
     }
 
     /// To be asked before the view is taken, which could otherwise be from before the directory was closed.
@@ -174,8 +177,9 @@ impl Partition {
     fn excerpt_of(
         now: &GraphView,
         sought: &Sought,
-        for_write: bool,
+        intent: Intent,
     ) -> Result<Excerpted, StorageError> {
+        let for_write = matches!(intent, Intent::Write(_));
         let (now_millis, locks) = (now.view.now_millis, now.locks());
         let is_locked = |hash: MemoryHash| locks.iter().any(|it| it.holds_memory(hash));
         let (mut observed, mut epoch, mut entry) = (Vec::new(), 0, None);
@@ -211,24 +215,22 @@ impl Partition {
         if !is_settled {
             return Ok(Excerpted::Unsettled);
         }
-        let mut node_of = |hash: MemoryHash, record: Option<MemoryRecord>| {
-            let version = record.as_ref().map(|it| it.memory.version.0);
-            let digest = super::observe::memory_digest(version, true);
-            observed.extend(for_write.then_some((Observation::Version(hash), digest)));
-            let found = record.map(|it| now.view.found(it, false)).transpose();
-            found.map(|it| it.map(GraphNode::from))
+        let version = |hash, version: Option<Sequence>| {
+            let digest = memory_digest(version.map(|it| it.0), true);
+            (Observation::Version(hash), digest)
         };
         let (mut nodes, mut schema) = (Vec::with_capacity(records.len()), None);
         for (hash, record) in records {
-            nodes.extend(node_of(hash, Some(record))?.map(|it| (hash, it)));
+            observed.extend(for_write.then(|| version(hash, Some(record.memory.version))));
+            nodes.push((hash, now.view.found(record, false)?.into()));
         }
-        if for_write {
-            let hash = schema_hash(None);
-            let record = now
-                .attributes
-                .row_of(hash)
-                .map(|_| now.view.unexpired(hash));
-            schema = node_of(hash, record.transpose()?.flatten())?;
+        if let Intent::Write(known) = intent {
+            let record = now.schema(schema_hash(None))?;
+            observed.push(version(
+                schema_hash(None),
+                record.as_ref().map(|it| it.version),
+            ));
+            schema = record.map(|it| it.answer(known));
         }
         now.check()?;
         Ok(Excerpted::Found(Box::new(Excerpt {
@@ -251,14 +253,11 @@ impl Partition {
     ///
     /// # Errors
     /// When storage or an index cannot be read.
-    #[doc(hidden)]
     pub fn directory_status(&self) -> Result<DirectoryStatus, StorageError> {
         let now = self.record_view();
-        let (attributes, hash) = (&now.attributes, schema_hash(None));
-        let schema = attributes.row_of(hash).map(|_| now.view.unexpired(hash));
-        let schema = schema.transpose()?.flatten();
-        let schema = schema.filter(|_| !attributes.has_scopes());
-        let constraints = listable_keys(schema.as_ref().map(|it| &it.memory));
+        let schema = now.schema(schema_hash(None))?.filter(|_| !now.has_scopes());
+        let keys = (schema.iter().filter_map(|it| it.definitions())).flat_map(listable_keys);
+        let constraints = keys.take(LISTED_CONSTRAINTS_MAX).collect();
         now.check()?;
         Ok(DirectoryStatus {
             directory: Directory::clone(&self.directory()),
@@ -270,7 +269,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage or an index cannot be read.
-    #[doc(hidden)]
     pub fn scan_values(
         &self,
         constraint: &UniqueKey,

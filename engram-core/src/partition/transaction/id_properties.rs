@@ -6,11 +6,12 @@
 
 use super::claims::value_of;
 use crate::keys;
+use crate::migrate::Rule;
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::{PartitionId, Release, SlotRange};
+use crate::types::{PartitionId, SlotRange};
 
 pub(super) const ID_PROPERTY: &str = "_id";
 
@@ -37,7 +38,7 @@ impl Step<'_> {
 
     /// Whether the command writes a memory with the property before the announcement is complete.
     pub(in crate::partition) fn lacks_announcement(&self) -> Result<bool, StorageError> {
-        if self.release < Release::FOURTH || self.state.slots == SlotRange::ALL {
+        if !Rule::IdAnnouncements.holds_in(self.release) || self.state.slots == SlotRange::ALL {
             return Ok(false);
         }
         let changed = self.changes.memories.values().filter(|it| it.is_changed());

@@ -39,7 +39,7 @@ impl Step<'_> {
         if self.locks.is_empty() {
             return None;
         }
-        self.locks.holder_of(&self.footprint(write))
+        self.locks.holder_of(&self.footprint(write), None)
     }
 
     /// The transaction whose writes this step of a change of model would refuse.

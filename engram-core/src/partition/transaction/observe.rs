@@ -12,7 +12,7 @@ use crate::partition::records::borrowed::BorrowedMemory;
 use crate::partition::records::{digest, read};
 use crate::planted;
 use crate::storage::{Family, StorageError};
-use crate::transaction::{Observation, Premises};
+use crate::transaction::{Observation, Premises, schema_hash};
 use crate::types::{EdgeKey, MemoryHash, Relation, Value, Values};
 use crate::value::Cell;
 
@@ -92,8 +92,18 @@ impl GraphView {
         })
     }
 
+    /// Every write observes its schema, whose record may be large.
+    fn holds_schema(&self, memory: MemoryHash) -> bool {
+        let attributes = &self.attributes;
+        memory == schema_hash(None)
+            || attributes.has_scopes()
+                && (attributes.row_of(memory)).is_some_and(|row| attributes.is_schema(row))
+    }
+
     fn version_of(&self, memory: MemoryHash) -> Result<Option<u64>, StorageError> {
-        // The columns lack the memories that hold schemas.
+        if self.holds_schema(memory) {
+            return Ok(self.schema(memory)?.map(|it| it.version.0));
+        }
         match self
             .columns()?
             .and_then(|it| Some(it.node_cell(it.node(memory)?, Name::VERSION)))
@@ -128,7 +138,9 @@ impl GraphView {
                 Observation::Version(_) if planted!("commit-ignores-versions") => {}
                 Observation::Lookup(_) if planted!("commit-ignores-lookups") => {}
                 Observation::Exists(memory) => memories.push((*memory, false, *digest)),
-                Observation::Version(memory) => memories.push((*memory, true, *digest)),
+                Observation::Version(memory) if !self.holds_schema(*memory) => {
+                    memories.push((*memory, true, *digest));
+                }
                 Observation::Between(from, to) => pairs.push(((*from, *to), *digest)),
                 _ if self.observe(observation)? != *digest => return Ok(false),
                 _ => {}

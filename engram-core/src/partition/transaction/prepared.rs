@@ -1,11 +1,13 @@
 //! Applies the commands of a transaction across partitions (ADR 0064). Each is alone in its run.
 //!
 //! What must hold: a transaction takes its lock at most once, and never after it has ended here. The first decision
-//! stands. Ending a transaction cannot fail, even if the request table has forgotten it.
+//! stands. Ending a transaction cannot fail, even if the request table has forgotten it. Once one of its pieces is
+//! applied, every command that ends it applies the next (ADR 0075).
 
 use crate::command::{InternalCommand, OpOutcome, PartitionCommand, Rejection};
 use crate::keys;
 use crate::limits::{DECISIONS_PER_PARTITION_MAX, LOCK_BYTES_MAX, LOCKS_PER_PARTITION_MAX};
+use crate::migrate::Rule;
 use crate::partition::maintenance::reembed::may_need_staging;
 use crate::partition::records::digest;
 use crate::partition::records::locks::{Decision, Lock, Locks};
@@ -14,8 +16,8 @@ use crate::partition::writes::step::{Step, replace};
 use crate::partition::{Applier, Partition};
 use crate::planted;
 use crate::storage::{Family, StorageError};
-use crate::transaction::{Prepare, TransactionId};
-use crate::types::{Hlc, Release};
+use crate::transaction::{Piece, Prepare, TransactionId};
+use crate::types::Hlc;
 
 /// The indexes under which the request table has the outcome of a transaction's `Prepare`, and how it ended.
 const PREPARED: u32 = 0;
@@ -27,17 +29,17 @@ pub struct Ended {
     pub table: TableChange,
     /// The `Prepare` whose writes it has applied.
     pub applied: Option<PartitionCommand>,
+    /// Further pieces have to be applied.
+    pub has_more: bool,
 }
 
 impl Partition {
-    #[doc(hidden)]
     #[must_use]
     pub fn locks(&self) -> Locks {
         self.published.read().locks.clone()
     }
 
     /// The oldest decisions.
-    #[doc(hidden)]
     #[must_use]
     pub fn decisions(&self, limit: usize) -> Vec<Decision> {
         let published = self.published.read();
@@ -46,14 +48,12 @@ impl Partition {
         all.into_iter().take(limit).cloned().collect()
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn decision_count(&self) -> usize {
         self.published.read().decisions.len()
     }
 
     /// Whether it has a lock or a decision.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_transactions(&self) -> bool {
         let published = self.published.read();
@@ -61,7 +61,6 @@ impl Partition {
     }
 
     /// A transaction for which a split has to wait, because children inherit neither locks nor decisions.
-    #[doc(hidden)]
     #[must_use]
     pub fn unfinished_transaction(&self) -> Option<TransactionId> {
         let published = self.published.read();
@@ -76,20 +75,30 @@ impl Partition {
         &self,
         step: &mut Step<'_>,
         applier: &Applier,
-        prepare: &Prepare,
+        (prepare, piece): (&Prepare, Option<Piece>),
         entries: &mut Vec<u128>,
     ) -> Result<(OpOutcome, TableChange), StorageError> {
         let (write, id) = (&prepare.write, TransactionId::of(&prepare.write));
         let unchanged = |outcome| Ok((outcome, TableChange::default()));
-        if step.locks.get(id).is_some() {
+        let (number, held) = (
+            piece.map_or(0, |it| it.number),
+            step.locks.progress(id).prepared,
+        );
+        if number < held {
             let directory = self.directory();
             if directory.is_open() {
-                let mut trial = step.again(applier);
-                self.apply_prepared(&mut trial, prepare)?;
+                let (trial, _) = self.trial(step, applier, (prepare, piece))?;
                 // A lock that the directory would turn back is older than that, so the scan waits for it.
                 *entries = directory.entries_of(&trial).unwrap_or_default();
             }
             return unchanged(OpOutcome::DONE);
+        }
+        if number > 0 {
+            return unchanged(match number == held {
+                true if step.awaits_model(write) => OpOutcome::ModelChanging,
+                true => self.try_lock(step, applier, (prepare, piece), entries)?,
+                false => OpOutcome::CONFLICT,
+            });
         }
         let Admission::Known(known) = applier.requests.admit(step.reader, id.client, id.counter)?
         else {
@@ -105,8 +114,13 @@ impl Partition {
         if step.awaits_model(write) {
             return unchanged(OpOutcome::ModelChanging);
         }
-        let outcome = self.try_lock(step, applier, prepare, entries)?;
-        if outcome.directory_epoch().is_some() || outcome == OpOutcome::UNANNOUNCED {
+        let is_full = step.locks.len() >= LOCKS_PER_PARTITION_MAX
+            || step.keeps_decision(prepare) && self.decision_count() >= DECISIONS_PER_PARTITION_MAX;
+        let outcome = match is_full {
+            true => OpOutcome::CONFLICT,
+            false => self.try_lock(step, applier, (prepare, piece), entries)?,
+        };
+        if matches!(outcome, OpOutcome::Unlisted(_) | OpOutcome::Unannounced) {
             return unchanged(outcome);
         }
         let change =
@@ -114,37 +128,45 @@ impl Partition {
         Ok((outcome, change))
     }
 
-    /// Tries the writes on a step that is discarded, and locks them if they apply.
+    /// Applies the writes to a step that is discarded.
+    fn trial<'a>(
+        &self,
+        step: &Step<'a>,
+        applier: &Applier,
+        (prepare, piece): (&Prepare, Option<Piece>),
+    ) -> Result<(Step<'a>, OpOutcome), StorageError> {
+        let mut trial = step.again(applier);
+        trial.skips_out_edges = piece.is_some();
+        let outcome = self.apply_prepared(&mut trial, prepare)?;
+        Ok((trial, outcome))
+    }
+
+    /// Locks the writes if they apply.
     fn try_lock(
         &self,
         step: &mut Step<'_>,
         applier: &Applier,
-        prepare: &Prepare,
+        (prepare, piece): (&Prepare, Option<Piece>),
         entries: &mut Vec<u128>,
     ) -> Result<OpOutcome, StorageError> {
-        if step.locks.len() >= LOCKS_PER_PARTITION_MAX
-            || step.keeps_decision(prepare) && self.decision_count() >= DECISIONS_PER_PARTITION_MAX
-        {
-            return Ok(OpOutcome::CONFLICT);
-        }
-        let (write, mut trial) = (&prepare.write, step.again(applier));
-        let outcome = self.apply_prepared(&mut trial, prepare)?;
+        let (write, id) = (&prepare.write, TransactionId::of(&prepare.write));
+        let (trial, outcome) = self.trial(step, applier, (prepare, piece))?;
         let footprint = trial.footprint(Some(write));
-        if step.locks.holder_of(&footprint).is_some() {
+        if step.locks.holder_of(&footprint, Some(id)).is_some() {
             return Ok(OpOutcome::CONFLICT);
         }
         if outcome != OpOutcome::DONE {
             return Ok(outcome);
         }
-        if step.release >= Release::FIFTH && trial.lacks_announcement()? {
-            return Ok(OpOutcome::UNANNOUNCED);
+        if Rule::AnnouncedPrepares.holds_in(step.release) && trial.lacks_announcement()? {
+            return Ok(OpOutcome::Unannounced);
         }
         match self.directory().entries_of(&trial) {
             Ok(digests) => *entries = digests,
             Err(unlisted) => return Ok(unlisted),
         }
         let mut lock = Lock {
-            id: TransactionId::of(write),
+            id,
             age: prepare.age,
             home: prepare.home,
             others: prepare.others.clone(),
@@ -153,14 +175,18 @@ impl Partition {
             keys: trial.changes.conflict_keys(),
             footprint,
             needs_model: write.ops.iter().any(|(_, op)| may_need_staging(op)),
+            piece,
         };
         lock.keys.add(&prepare.reserved);
-        let record = keys::encode(&lock);
+        let record = lock.encode();
         if record.len() > LOCK_BYTES_MAX {
             return Ok(OpOutcome::OverLimit);
         }
-        step.put_digested(keys::lock(self.id, lock.id), record);
-        step.put_digested(keys::prepared(self.id, lock.id), keys::encode(prepare));
+        step.put_digested(keys::lock(self.id, id, lock.number()), record);
+        step.put_digested(
+            keys::prepared(self.id, id, lock.number()),
+            keys::encode(prepare),
+        );
         step.locks.push(lock);
         Ok(OpOutcome::DONE)
     }
@@ -171,7 +197,7 @@ impl Partition {
         step: &mut Step<'_>,
         prepare: &Prepare,
     ) -> Result<OpOutcome, StorageError> {
-        step.release = step.release.max(Release::FOURTH);
+        step.release = step.release.max(Rule::ConstraintsEverywhere.since());
         step.apply_transaction(&prepare.edges, &prepare.write, &self.record_view())
     }
 
@@ -191,13 +217,29 @@ impl Partition {
             outcome: OpOutcome::CONFLICT,
             table: TableChange::default(),
             applied: None,
+            has_more: false,
         };
-        match step.unlock(id)? {
-            Some(record) if commit => {
-                ended.applied = Some(self.commit_prepared(step, &record, stamp)?);
+        let progress = step.locks.progress(id);
+        let is_committed = progress.applied > 0 && !planted!("piece-aborted-after-commit");
+        match step.locks.get(id).map(|it| it.piece) {
+            Some(piece) if commit || is_committed => {
+                let record = step.take_writes(id, progress.applied)?;
+                step.locks.note_applied(id);
+                ended.has_more = progress.applied + 1 < progress.prepared;
+                if !ended.has_more {
+                    step.unlock(id)?;
+                }
+                let piece = piece.map(|it| Piece {
+                    number: progress.applied,
+                    ..it
+                });
+                ended.applied = Some(self.commit_prepared(step, (&record, piece), stamp)?);
                 ended.outcome = OpOutcome::DONE;
+                if progress.applied > 0 {
+                    return Ok(ended);
+                }
             }
-            Some(_) => {}
+            Some(_) => _ = step.unlock(id)?,
             None if commit && planted!("repeated-decide-aborts") => return Ok(ended),
             None => {
                 if let Some(outcome) = self.earlier_end(id, known.as_ref()) {
@@ -220,14 +262,14 @@ impl Partition {
         }
         match known {
             Some(known) => known.record.outcome(ENDED).cloned(),
-            None => Some(OpOutcome::COMMIT_UNKNOWN),
+            None => Some(OpOutcome::CommitUnknown),
         }
     }
 
     fn commit_prepared(
         &self,
         step: &mut Step<'_>,
-        record: &[u8],
+        (record, piece): (&[u8], Option<Piece>),
         stamp: Hlc,
     ) -> Result<PartitionCommand, StorageError> {
         let mut prepare: Box<Prepare> =
@@ -240,10 +282,13 @@ impl Partition {
         self.apply_prepared(step, &prepare)?;
         let id = TransactionId::of(&prepare.write);
         step.changes.stamp = stamp;
-        if !prepare.others.is_empty() {
-            step.changes.transaction = Some((id.as_writer(prepare.others.len() + 1), prepare.age));
-        }
-        if step.keeps_decision(&prepare) && !planted!("decision-evicted") {
+        let parts = piece.map_or(prepare.others.len() + 1, |it| it.total as usize);
+        step.changes.transaction = (parts > 1).then(|| (id.as_writer(parts), prepare.age));
+        step.changes.is_piece = piece.is_some();
+        if step.keeps_decision(&prepare)
+            && piece.is_none_or(|it| it.number == 0)
+            && !planted!("decision-evicted")
+        {
             let decision = Decision {
                 id,
                 others: prepare.others.clone(),
@@ -263,18 +308,22 @@ impl Step<'_> {
         self.state.slots.contains(prepare.home) && !prepare.others.is_empty()
     }
 
-    /// Releases a lock, and returns the record of its `Prepare`.
-    pub(in crate::partition) fn unlock(
-        &mut self,
-        id: TransactionId,
-    ) -> Result<Option<Vec<u8>>, StorageError> {
-        if self.locks.get(id).is_none() {
-            return Ok(None);
+    /// Releases the locks of a transaction, and deletes the writes that are not applied. False if it has none.
+    pub(in crate::partition) fn unlock(&mut self, id: TransactionId) -> Result<bool, StorageError> {
+        let progress = self.locks.progress(id);
+        for piece in 0..progress.prepared {
+            self.take_digested(keys::lock(self.partition, id, piece))?;
+            if piece >= progress.applied {
+                self.take_writes(id, piece)?;
+            }
         }
         self.locks.remove(id);
-        self.take_digested(keys::lock(self.partition, id))?;
-        let record = self.take_digested(keys::prepared(self.partition, id))?;
-        record.map(Some).ok_or_else(|| StorageError::Corrupt {
+        Ok(progress.prepared > 0)
+    }
+
+    fn take_writes(&mut self, id: TransactionId, piece: u32) -> Result<Vec<u8>, StorageError> {
+        let record = self.take_digested(keys::prepared(self.partition, id, piece))?;
+        record.ok_or_else(|| StorageError::Corrupt {
             what: format!("transaction {id}"),
             reason: "it holds a lock, but its writes are missing".into(),
         })

@@ -6,12 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use super::edges::FarEnds;
 use super::observe::digest_of;
-use super::{Duplicate, DuplicateAnswer, DuplicateQuestion, GraphView, WholeRecord};
+use super::{Duplicate, DuplicateAnswer, DuplicateQuestion, GraphView, SchemaAnswer, WholeRecord};
+use crate::history::Subject;
 use crate::partition::FoundMemory;
 use crate::partition::declared;
 use crate::partition::device_sync::is_device;
 use crate::storage::StorageError;
-use crate::transaction::{Heading, Lookup, Observation, schema_hash};
+use crate::transaction::{Heading, Lookup, Observation};
 use crate::types::{
     BackupKey, Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, Sequence, Unit, Values,
     values_bytes,
@@ -40,7 +41,6 @@ pub enum GraphQuestion {
         memories: Vec<MemoryHash>,
         with_embeddings: bool,
     },
-    Schema,
     Neighbors {
         memories: Vec<MemoryHash>,
         heading: Heading,
@@ -55,9 +55,8 @@ pub enum GraphQuestion {
     Ids(Vec<MemoryHash>),
     /// At least the labels that the snapshot shows.
     Labels,
-    /// What differs between the snapshot and the state after this command.
-    ChangedMemories(Sequence),
-    ChangedEdges(Sequence),
+    /// What differs between the snapshot and the state after this command, with or without the edges.
+    Changed(Sequence, bool),
     /// At most `limit` edges behind `after` that have properties.
     EdgesWithProperties {
         after: Option<EdgeKey>,
@@ -76,6 +75,8 @@ pub enum GraphQuestion {
     IdProperties(Lookup),
     /// Since release 0.4. As `Between`, for each pair.
     Pairs(Vec<[MemoryHash; 2]>),
+    /// The schema with this hash, for a reader who may have the one with this digest.
+    Schema(MemoryHash, Option<u128>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -84,7 +85,8 @@ pub enum GraphAnswer {
     Count(u64),
     Exist(Vec<bool>),
     Nodes(Vec<Option<GraphNode>>),
-    Neighbors(Vec<Vec<(MemoryHash, Option<HashSlot>, Relation)>>),
+    /// With whether an edge was left out because its end is missing. Only writers need that, so a pack never says so.
+    Neighbors(Vec<Vec<(MemoryHash, Option<HashSlot>, Relation)>>, bool),
     Between(Vec<Relation>),
     Edges(Vec<GraphEdge>),
     Digests(Vec<u128>),
@@ -93,9 +95,7 @@ pub enum GraphAnswer {
     Ids(Vec<Option<MemoryId>>),
     Labels(Vec<String>),
     /// `None` if the replica does not know.
-    ChangedMemories(Option<Vec<MemoryHash>>),
-    /// An edge with `false` is not in the snapshot.
-    ChangedEdges(Option<Vec<(EdgeKey, bool)>>),
+    Changed(Option<Vec<Subject>>),
     EdgeKeys(Vec<EdgeKey>),
     Targets(Vec<Option<HashSlot>>),
     /// With the last one's key, unless nothing follows it.
@@ -104,6 +104,7 @@ pub enum GraphAnswer {
     FarEnds(Vec<FarEnds>),
     DuplicatesAcross(Box<DuplicateAnswer>),
     Pairs(Vec<Vec<Relation>>),
+    Schema(Option<SchemaAnswer>),
 }
 
 /// What a snapshot is.
@@ -165,7 +166,7 @@ impl GraphNode {
 fn page<I, T>(
     items: &[I],
     bytes_of: impl Fn(&T) -> usize,
-    answer: impl Fn(&I) -> Result<T, StorageError>,
+    mut answer: impl FnMut(&I) -> Result<T, StorageError>,
 ) -> Result<Vec<T>, StorageError> {
     let (mut answers, mut bytes) = (Vec::new(), 0);
     for item in items {
@@ -229,14 +230,6 @@ impl GraphView {
                     self.node(*it, *with_embeddings)
                 })?)
             }
-            GraphQuestion::Schema => {
-                let schema = schema_hash(self.scope.as_deref());
-                // Each write asks, and the store would search every level for a record that most spaces lack.
-                GraphAnswer::Nodes(vec![match self.attributes.row_of(schema) {
-                    Some(_) => self.node(schema, false)?,
-                    None => None,
-                }])
-            }
             GraphQuestion::Neighbors {
                 memories,
                 heading,
@@ -254,6 +247,9 @@ impl GraphView {
                 let bytes = |edge: &GraphEdge| values_bytes(&edge.properties);
                 GraphAnswer::Edges(page(keys, bytes, |key| self.edge(key))?)
             }
+            GraphQuestion::Schema(hash, known) => {
+                GraphAnswer::Schema(self.schema(*hash)?.map(|it| it.answer(*known)))
+            }
             GraphQuestion::IsCopy => {
                 let view = &self.view;
                 let is_branch = view.history.fork.is_some();
@@ -267,11 +263,8 @@ impl GraphView {
                 GraphAnswer::Ids(memories.iter().map(|it| self.attributes.id(*it)).collect())
             }
             GraphQuestion::Labels => GraphAnswer::Labels(self.attributes.label_names()),
-            GraphQuestion::ChangedMemories(other) => {
-                GraphAnswer::ChangedMemories(self.changed_memories(*other))
-            }
-            GraphQuestion::ChangedEdges(other) => {
-                GraphAnswer::ChangedEdges(self.changed_edges(*other)?)
+            GraphQuestion::Changed(other, with_edges) => {
+                GraphAnswer::Changed(self.changed(*other, *with_edges)?)
             }
             GraphQuestion::EdgesWithProperties { after, limit } => {
                 GraphAnswer::EdgeKeys(self.edges_with_properties(after.as_ref(), *limit)?)
@@ -312,17 +305,18 @@ impl GraphView {
             let sizes = list.iter().map(|it| NEIGHBOR_BYTES + it.2.as_str().len());
             sizes.sum()
         };
+        let mut lacks_end = false;
         let lists = page(memories, bytes, |memory| {
             let mut list = Vec::new();
-            self.edges((*memory, heading), types, &mut |it| {
+            lacks_end |= self.edges((*memory, heading), types, &mut |it| {
                 list.push((it.memory, it.elsewhere, it.relation.clone()));
             })?;
             Ok(list)
-        });
-        lists.map(GraphAnswer::Neighbors)
+        })?;
+        Ok(GraphAnswer::Neighbors(lists, lacks_end))
     }
 
-    pub(super) fn node(
+    fn node(
         &self,
         hash: MemoryHash,
         with_embedding: bool,

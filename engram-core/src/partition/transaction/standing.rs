@@ -23,7 +23,6 @@ impl Standing {
 }
 
 impl Partition {
-    #[doc(hidden)]
     #[must_use]
     pub fn standing(&self) -> Standing {
         let published = self.published.read();

@@ -7,21 +7,23 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::edge_constraints::{EdgeClaims, EdgeRules, edge_writes};
+use super::edge_constraints::{EdgeClaims, edge_writes};
+use super::schemas::SchemaRecord;
 use super::{Claim, GraphView};
 use crate::command::{Op, OpOutcome, Rejection};
 use crate::keys;
+use crate::migrate::Rule;
 use crate::partition::Partition;
 use crate::partition::records::read;
 use crate::partition::writes::apply_op::updated;
 use crate::partition::writes::step::Step;
 use crate::scope::split_id;
 use crate::storage::StorageError;
-use crate::transaction::requirements::Requirement;
+use crate::transaction::requirements::{Constraints, Requirement};
 use crate::transaction::{
-    ClaimVerdict, SCHEMA_ID, SCHEMA_LABEL, TransactionId, UniqueKey, is_schema_copy, schema_hash,
+    ClaimVerdict, SCHEMA_ID, TransactionId, UniqueKey, is_schema_copy, schema_hash,
 };
-use crate::types::{Memory, MemoryHash, MemoryId, Release, SlotRange, Values};
+use crate::types::{Memory, MemoryHash, MemoryId, Release, SlotRange};
 
 /// What the constraints say about one operation.
 pub enum Uniquely {
@@ -36,14 +38,8 @@ pub struct Uniqueness<'a> {
     partition: &'a Partition,
     /// The state before the run.
     before: Option<GraphView>,
-    /// By the hash of their scope's schema.
-    constraints: BTreeMap<MemoryHash, Arc<[UniqueKey]>>,
-    /// The properties of the space's schema, which holds within each scope.
-    of_space: Option<Arc<Values>>,
-    /// By the hash of their scope's schema.
-    requirements: BTreeMap<MemoryHash, Arc<[Requirement]>>,
-    /// By the hash of their scope's schema.
-    edge_rules: BTreeMap<MemoryHash, Arc<EdgeRules>>,
+    /// By the hash of a schema, and whether a scope inherits it.
+    constraints: BTreeMap<(MemoryHash, bool), Arc<Constraints>>,
     /// The claims that the current command has given to edges.
     granted: BTreeMap<u128, String>,
     /// The release under whose rules the constraints were read. A run may have entries of two.
@@ -137,9 +133,6 @@ impl<'a> Uniqueness<'a> {
             partition,
             before: None,
             constraints: BTreeMap::new(),
-            of_space: None,
-            requirements: BTreeMap::new(),
-            edge_rules: BTreeMap::new(),
             granted: BTreeMap::new(),
             release: None,
             has_written_schema: false,
@@ -160,7 +153,7 @@ impl<'a> Uniqueness<'a> {
     }
 
     /// To be called after the last operation of a write. With an outcome, its step must be discarded.
-    pub fn take_unclaimed(&mut self) -> Option<OpOutcome> {
+    pub(crate) fn take_unclaimed(&mut self) -> Option<OpOutcome> {
         self.verdicts.clear();
         self.granted.clear();
         let claims = std::mem::take(&mut self.unclaimed);
@@ -168,26 +161,19 @@ impl<'a> Uniqueness<'a> {
             self.kept = self.written.len();
             return None;
         }
-        Some(OpOutcome::unclaimed(&keys::encode(&claims)))
+        Some(OpOutcome::Unclaimed(keys::encode(&claims)))
     }
 
     /// Forgets what was read from a step that is discarded.
     pub fn discard(&mut self) {
         if self.has_written_schema {
-            self.forget_constraints();
+            self.constraints.clear();
         }
         self.written.truncate(self.kept);
         self.claims.clear();
         self.verdicts.clear();
         self.granted.clear();
         self.unclaimed.clear();
-    }
-
-    fn forget_constraints(&mut self) {
-        self.constraints.clear();
-        self.of_space = None;
-        self.edge_rules.clear();
-        self.requirements.clear();
     }
 
     /// To be called before each operation of the run that is not known yet. A restore brings back what was stored, even
@@ -199,9 +185,9 @@ impl<'a> Uniqueness<'a> {
         (now_millis, checks_restores): (u64, bool),
     ) -> Result<Uniquely, StorageError> {
         if self.release.replace(step.release) != Some(step.release) {
-            self.forget_constraints();
+            self.constraints.clear();
         }
-        let is_current = step.release >= Release::FIFTH;
+        let is_current = Rule::AllConstraints.holds_in(step.release);
         let checked = self.check_memory(step, op, (now_millis, checks_restores && is_current))?;
         let (Uniquely::Fine, true, Ok(from)) = (&checked, is_current, op.memory_or_slot()) else {
             return Ok(checked);
@@ -213,39 +199,14 @@ impl<'a> Uniqueness<'a> {
         if let Some(locked) = lock_on_schema(step, scope) {
             return Ok(locked);
         }
-        let rules = self.edge_rules_of(step, scope)?;
+        let rules = self.constraints_in(step, scope)?;
         let mut claims = EdgeClaims {
             verdicts: &self.verdicts,
             granted: &mut self.granted,
             unclaimed: &mut self.unclaimed,
         };
-        let obstacle = rules.obstacle(step, (from, &writes), &mut claims)?;
+        let obstacle = claims.obstacle(step, (from, &writes), &rules)?;
         Ok(obstacle.unwrap_or(Uniquely::Fine))
-    }
-
-    fn edge_rules_of(
-        &mut self,
-        step: &Step<'_>,
-        scope: Option<&str>,
-    ) -> Result<Arc<EdgeRules>, StorageError> {
-        let hash = schema_hash(scope);
-        if let Some(known) = self.edge_rules.get(&hash) {
-            return Ok(Arc::clone(known));
-        }
-        let mut schemas = vec![self.schema(step, hash)?];
-        if scope.is_some() {
-            schemas.push(Values::clone(&*self.space_schema(step)?));
-        }
-        let rules = Arc::new(EdgeRules::of(&schemas));
-        Ok(Arc::clone(self.edge_rules.entry(hash).or_insert(rules)))
-    }
-
-    fn space_schema(&mut self, step: &Step<'_>) -> Result<Arc<Values>, StorageError> {
-        if let Some(known) = &self.of_space {
-            return Ok(Arc::clone(known));
-        }
-        let schema = Arc::new(self.schema(step, schema_hash(None))?);
-        Ok(Arc::clone(self.of_space.insert(schema)))
     }
 
     fn check_memory(
@@ -263,14 +224,14 @@ impl<'a> Uniqueness<'a> {
                 None => return Ok(Uniquely::Fine),
             },
         };
-        if step.release < Release::THIRD {
+        if !Rule::UniqueKeys.holds_in(step.release) {
             return Ok(Uniquely::Fine);
         }
         let (scope, plain_id) = split_id(id.as_str());
         let obstacle = match op {
             _ if plain_id == SCHEMA_ID => {
                 self.has_written_schema = true;
-                self.forget_constraints();
+                self.constraints.clear();
                 None
             }
             Op::Update(_) | Op::Remember(_) | Op::RememberText(..) => {
@@ -299,9 +260,8 @@ impl<'a> Uniqueness<'a> {
         if let Some(locked) = lock_on_schema(step, scope) {
             return Ok(Some(locked));
         }
-        let constraints = self.constraints_of(step, scope)?;
-        let requirements = self.requirements_of(step, scope)?;
-        if constraints.is_empty() && requirements.is_empty() {
+        let rules = self.constraints_in(step, scope)?;
+        if rules.is_empty() {
             return Ok(None);
         }
         let before = step.memory(id.hash())?.map(|it| it.memory.clone());
@@ -309,11 +269,17 @@ impl<'a> Uniqueness<'a> {
         let Some(after) = memory_after(op, before.as_ref()) else {
             return Ok(None);
         };
-        if let Some(unmet) = requirements.iter().find(|it| !it.is_met_by(&after)) {
+        let labels = after.labels.iter().map(String::as_str);
+        let (constraints, requirements) =
+            Constraints::on(rules.iter().map(|it| &**it), false, &labels);
+        // A node of 0.3 would apply the write.
+        if Rule::ConstraintsEverywhere.holds_in(step.release)
+            && let Some(unmet) = requirements.iter().find(|it| !it.is_met_by(&after))
+        {
             return Ok(Some(unsatisfied(unmet)));
         }
         let spans_partitions = scope.is_none() && step.state.slots != SlotRange::ALL;
-        for constraint in constraints.iter() {
+        for constraint in constraints {
             let is_gained = |claim: &Claim| !before.as_ref().is_some_and(|it| claim.is_held_by(it));
             let Some(claim) = Claim::of(&after, constraint).filter(is_gained) else {
                 continue;
@@ -365,73 +331,52 @@ impl<'a> Uniqueness<'a> {
         Ok(None)
     }
 
-    fn constraints_of(
+    /// The constraints of a scope's own schema and then those that it inherits, unless they are none.
+    fn constraints_in(
         &mut self,
         step: &Step<'_>,
         scope: Option<&str>,
-    ) -> Result<Arc<[UniqueKey]>, StorageError> {
-        let (hash, of_space) = (schema_hash(scope), schema_hash(None));
-        if let Some(known) = self.constraints.get(&hash) {
-            return Ok(Arc::clone(known));
-        }
+    ) -> Result<Vec<Arc<Constraints>>, StorageError> {
+        let (of_space, slots) = (schema_hash(None), step.state.slots);
         // Only 0.4 makes copies, so they bind even if the leader's map lags.
         let is_upgraded =
-            step.release >= Release::FOURTH || is_schema_copy(step.state.slots, of_space);
-        let mut constraints = Vec::new();
-        if is_upgraded || scope.is_some() || step.state.slots == SlotRange::ALL {
-            constraints = UniqueKey::of_properties(&self.schema(step, hash)?);
-        }
-        if is_upgraded && scope.is_some() {
-            let of_space = self.space_schema(step)?;
-            constraints.extend(match step.release >= Release::FIFTH {
-                true => UniqueKey::of_properties(&of_space),
-                false => UniqueKey::marked_for_scopes(&of_space),
-            });
-        }
-        constraints.retain(|it| !it.is_on_edges);
-        Ok(Arc::clone(
-            self.constraints.entry(hash).or_insert(constraints.into()),
-        ))
-    }
-
-    fn requirements_of(
-        &mut self,
-        step: &Step<'_>,
-        scope: Option<&str>,
-    ) -> Result<Arc<[Requirement]>, StorageError> {
-        let hash = schema_hash(scope);
-        if let Some(known) = self.requirements.get(&hash) {
-            return Ok(Arc::clone(known));
-        }
+            Rule::ConstraintsEverywhere.holds_in(step.release) || is_schema_copy(slots, of_space);
+        let has_own = is_upgraded || scope.is_some() || slots == SlotRange::ALL;
+        let own = has_own.then(|| (schema_hash(scope), false));
+        let inherited = (is_upgraded && scope.is_some()).then_some((of_space, true));
         let mut all = Vec::new();
-        // A node of 0.3 would apply the write.
-        if step.release >= Release::FOURTH {
-            all = Requirement::of_nodes(&self.schema(step, hash)?);
-            if scope.is_some() {
-                let of_space = self.space_schema(step)?;
-                all.extend(match step.release >= Release::FIFTH {
-                    true => Requirement::of_nodes(&of_space),
-                    false => Requirement::marked_for_scopes(&of_space),
-                });
+        for key @ (hash, is_inherited) in own.into_iter().chain(inherited) {
+            if !self.constraints.contains_key(&key) {
+                let constraints = match self.schema(step, hash)? {
+                    Some(it) if is_inherited && !Rule::AllConstraints.holds_in(step.release) => it
+                        .definitions()
+                        .map(|it| Arc::new(Constraints::marked_for_scopes(it))),
+                    schema => schema.map(|it| it.constraints()),
+                };
+                self.constraints
+                    .insert(key, constraints.unwrap_or_default());
             }
+            all.extend(
+                self.constraints
+                    .get(&key)
+                    .filter(|it| !it.is_empty())
+                    .cloned(),
+            );
         }
-        Ok(Arc::clone(
-            self.requirements.entry(hash).or_insert(all.into()),
-        ))
+        Ok(all)
     }
 
-    /// The properties of a schema, or none.
-    fn schema(&self, step: &Step<'_>, hash: MemoryHash) -> Result<Values, StorageError> {
-        // The store would search every level for a record that most spaces lack.
-        let is_absent = !self.has_written_schema && {
-            let published = self.partition.published.read();
-            published.attributes.row_of(hash).is_none() && published.health.check().is_ok()
-        };
-        if is_absent {
-            return Ok(Values::new());
+    fn schema(
+        &self,
+        step: &Step<'_>,
+        hash: MemoryHash,
+    ) -> Result<Option<Arc<SchemaRecord>>, StorageError> {
+        let read = || Ok(peek(step, hash)?.map(Cow::into_owned));
+        if self.has_written_schema {
+            return Ok(read()?.map(|it| Arc::new(SchemaRecord::new(it))));
         }
-        let record = peek(step, hash)?.filter(|it| it.labels.contains(SCHEMA_LABEL));
-        Ok(record.map(|it| it.into_owned().values).unwrap_or_default())
+        let published = self.partition.published.read();
+        SchemaRecord::cached((&published.attributes, &published.health), hash, read)
     }
 
     /// At least those memories of the run that have a claim.

@@ -40,7 +40,6 @@ pub struct GraphView {
 
 impl Partition {
     /// The partition as it is now, or only the scope with this name.
-    #[doc(hidden)]
     #[must_use]
     pub fn graph_view(&self, scope: Option<String>) -> GraphView {
         self.request_columns();
@@ -63,7 +62,6 @@ impl Partition {
     }
 
     /// The whole partition as its records have it. Commands read this view, so that they never wait for columns.
-    #[doc(hidden)]
     #[must_use]
     pub fn record_view(&self) -> GraphView {
         self.graph_view_of(&self.published.read(), PinnedColumns::default(), None)
@@ -145,7 +143,10 @@ impl GraphView {
             health: &self.health,
             overlay_changes: self.overlay_changes,
         };
-        let columns = self.pinned.view(source, self.scope.as_deref())?;
+        let is_amid_pieces = self.locks.transactions().any(|it| it.1.applied > 0);
+        let columns = self
+            .pinned
+            .view(source, self.scope.as_deref(), is_amid_pieces)?;
         Ok(columns.map(|it| self.columns.get_or_init(|| it)))
     }
 

@@ -151,7 +151,6 @@ impl PartitionView {
 }
 
 /// The operation that restores a memory.
-#[doc(hidden)]
 #[must_use]
 pub fn restore_op(memory: Memory, embedding: Option<Embedding>, text: Option<MemoryText>) -> Op {
     let restore = RestoreMemory {

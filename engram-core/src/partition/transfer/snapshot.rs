@@ -111,24 +111,16 @@ impl Partition {
         source: &mut dyn Read,
         batch: Batch,
     ) -> Result<Arc<Self>, InstallError> {
-        Self::install_with(storage, id, source, batch, PartitionOptions::default())
+        Self::install_among(
+            storage,
+            id,
+            source,
+            batch,
+            (PartitionOptions::default(), &|_| None),
+        )
     }
 
-    /// As [`Self::install`], with other options than the default.
-    ///
-    /// # Errors
-    /// See [`InstallError`].
-    pub fn install_with(
-        storage: Arc<dyn Storage>,
-        id: PartitionId,
-        source: &mut dyn Read,
-        batch: Batch,
-        options: PartitionOptions,
-    ) -> Result<Arc<Self>, InstallError> {
-        Self::install_among(storage, id, source, batch, (options, &|_| None))
-    }
-
-    /// As [`Self::install_with`]. If the snapshot is of a branch, `parents` has its parent, which
+    /// As [`Self::install`], with options. If the snapshot is of a branch, `parents` has its parent, which
     /// is installed first.
     ///
     /// # Errors
@@ -188,16 +180,6 @@ impl PartitionSnapshot {
             },
             index: Vec::new(),
         }
-    }
-
-    #[must_use]
-    pub fn sequence(&self) -> Sequence {
-        self.header.sequence
-    }
-
-    #[must_use]
-    pub fn partition(&self) -> PartitionId {
-        self.header.partition
     }
 
     /// Writes the stream; the same snapshot always gives the same bytes.

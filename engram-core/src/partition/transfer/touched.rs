@@ -23,7 +23,6 @@ impl Partition {
     ///
     /// # Errors
     /// When the history of the span is not kept.
-    #[doc(hidden)]
     pub fn touched_records(
         &self,
         (after, until): (Sequence, Sequence),

@@ -16,8 +16,8 @@ use crate::storage::StorageError;
 use crate::text::MemoryText;
 use crate::transaction::is_in_every_partition;
 use crate::types::{
-    Embedding, Hlc, Memory, MemoryHash, MemoryId, Metric, Sequence, Values,
-    check_parts_with_values, set_property,
+    Embedding, Hlc, Memory, MemoryHash, MemoryId, Metric, Sequence, Values, check_parts,
+    set_property,
 };
 
 pub(in crate::partition) fn apply_op(
@@ -346,7 +346,7 @@ fn apply_update(
         ..updated(before.memory, update)
     };
     let (labels, properties) = (&memory.labels, &memory.properties);
-    if check_parts_with_values(&memory.content, labels, properties, &memory.values).is_err() {
+    if check_parts(&memory.content, labels, properties, &memory.values).is_err() {
         return Ok(Ok(OpOutcome::OverLimit));
     }
     let vector = match update.embedding.as_ref().filter(|_| !keeps_vector) {

@@ -59,7 +59,7 @@ impl ChangedEdge<ImageRef<'_>> {
 
 impl Step<'_> {
     /// What the command has done to an edge so far.
-    pub fn changed_edge(&mut self, key: &EdgeKey) -> Result<ChangedEdge, StorageError> {
+    pub(crate) fn changed_edge(&mut self, key: &EdgeKey) -> Result<ChangedEdge, StorageError> {
         let change = self.borrow_changed_edge(key)?;
         Ok(ChangedEdge {
             before: change.before.map(ImageRef::into_image),
@@ -89,7 +89,7 @@ impl Step<'_> {
     }
 
     /// The change of an edge, from those of its records that the command has read.
-    pub fn images<'r>(
+    pub(crate) fn images<'r>(
         &self,
         key: &EdgeKey,
         edge: &'r Touched<EdgeRecord>,

@@ -24,7 +24,7 @@ fn digest_of_encoded(key: &[u8], record: &Properties, encoded: &[u8]) -> u128 {
 }
 
 impl Step<'_> {
-    pub fn change_properties(
+    pub(crate) fn change_properties(
         &mut self,
         edge: &EdgeKey,
         change: impl FnOnce(&mut Properties),
@@ -48,7 +48,7 @@ impl Step<'_> {
         self.change_properties(edge, |properties| properties.remove_seen(context))
     }
 
-    pub fn touch_properties(
+    pub(crate) fn touch_properties(
         &mut self,
         edge: &EdgeKey,
     ) -> Result<&mut Touched<Properties>, StorageError> {
@@ -63,7 +63,7 @@ impl Step<'_> {
         })
     }
 
-    pub fn write_edge_properties(&mut self) {
+    pub(crate) fn write_edge_properties(&mut self) {
         for (edge, touched) in self.changes.edge_properties.iter() {
             if !touched.is_changed() {
                 continue;

@@ -95,6 +95,7 @@ impl Step<'_> {
             }
         }
         memories.extend(forgotten.iter().map(|it| keys::memory(partition, *it)));
+        forgotten.retain(|_| !self.skips_out_edges);
         self.out_edges_ahead = self.read_out_edges(forgotten).unwrap_or_default();
         self.properties_ahead.fill(self.reader, properties);
         self.memories_ahead.fill(self.reader, memories);
@@ -121,7 +122,7 @@ impl Step<'_> {
     }
 
     /// Reads the sources whose ids history needs. On a branch and under sync, a commit cannot always name them.
-    pub fn read_sources_ahead(&mut self, sources: impl Iterator<Item = MemoryHash>) {
+    pub(crate) fn read_sources_ahead(&mut self, sources: impl Iterator<Item = MemoryHash>) {
         if self.history.settings.fork.is_none() && !self.history.has_sync_role {
             return;
         }
@@ -133,7 +134,7 @@ impl Step<'_> {
     }
 
     /// Reads edges with their properties.
-    pub fn read_edges_ahead<'k>(&mut self, edges: impl Iterator<Item = &'k EdgeKey>) {
+    pub(crate) fn read_edges_ahead<'k>(&mut self, edges: impl Iterator<Item = &'k EdgeKey>) {
         let partition = self.partition;
         let (edges, properties) = edges
             .map(|it| {

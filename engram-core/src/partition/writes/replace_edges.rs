@@ -109,7 +109,11 @@ impl Step<'_> {
         Ok(OpOutcome::Detached { removed, complete })
     }
 
-    pub fn restore_edge_with(&mut self, restore: &RestoreEdge, properties: &Values) -> Outcome {
+    pub(crate) fn restore_edge_with(
+        &mut self,
+        restore: &RestoreEdge,
+        properties: &Values,
+    ) -> Outcome {
         let restored = self.restore_edge(restore)?;
         if restored == Ok(true) && !properties.is_empty() {
             let key = EdgeKey::of(&restore.from, &restore.to, &restore.relation);
@@ -149,7 +153,7 @@ impl Step<'_> {
         Ok(record.is_some_and(|record| has_evidence(&record.state)))
     }
 
-    pub fn clear_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
+    pub(crate) fn clear_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
         let touched = self.load_edge(key)?;
         if let Some(mut record) = touched.now().cloned()
             && record.state.clear().changed
@@ -175,7 +179,6 @@ impl Partition {
     }
 
     /// As [`Self::adoptions_before`], for any command.
-    #[doc(hidden)]
     #[must_use]
     pub fn adoptions_before_command(&self, command: &PartitionCommand) -> Vec<Vec<OverlayDelta>> {
         let edited = command.edge_edits();

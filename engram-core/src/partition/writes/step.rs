@@ -58,6 +58,8 @@ pub struct Step<'a> {
     pub decisions: BTreeMap<TransactionId, Option<Decision>>,
     /// What folding made undecidable for this command, in its order.
     pub conflicts: Vec<ConflictRecord>,
+    /// In the trial of a piece, a forgotten memory keeps its out-edges. Earlier pieces remove them, however many they are.
+    pub skips_out_edges: bool,
     pub(super) memories_ahead: ReadAhead,
     pub(super) edges_ahead: ReadAhead,
     pub(super) properties_ahead: ReadAhead,
@@ -101,6 +103,7 @@ impl<'a> Step<'a> {
             locks: applier.locks.clone(),
             decisions: BTreeMap::new(),
             conflicts: Vec::new(),
+            skips_out_edges: false,
             memories_ahead: ReadAhead::new(Family::Memories),
             edges_ahead: ReadAhead::new(Family::Edges),
             properties_ahead: ReadAhead::new(Family::Edges),
@@ -125,7 +128,7 @@ impl<'a> Step<'a> {
     }
 
     /// The mark of the command's next change to edges.
-    pub fn next_dot(&mut self) -> Dot {
+    pub(crate) fn next_dot(&mut self) -> Dot {
         let index = self.edge_changes;
         self.edge_changes += 1;
         Dot::Log {
@@ -205,7 +208,7 @@ impl<'a> Step<'a> {
     }
 
     /// Removes a memory that was read before, and its vector.
-    pub fn remove_memory(&mut self, hash: MemoryHash) {
+    pub(crate) fn remove_memory(&mut self, hash: MemoryHash) {
         if let Some(id) = self.changes.memory_now(hash).and_then(|it| it.vector) {
             self.kill_vector(id);
         }
@@ -213,7 +216,7 @@ impl<'a> Step<'a> {
     }
 
     /// Stores a memory of a branch or a device under this command's version, or removes it.
-    pub fn set_image(
+    pub(crate) fn set_image(
         &mut self,
         hash: MemoryHash,
         image: Option<MemoryImage>,
@@ -236,7 +239,7 @@ impl<'a> Step<'a> {
     }
 
     /// The id of an edge's source, if the command names it or it is a memory.
-    pub fn source_id(&mut self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
+    pub(crate) fn source_id(&mut self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
         match self.changes.sources.get(&hash) {
             Some(id) => Ok(Some(id.clone())),
             None => Ok(self.memory(hash)?.map(|record| record.memory.id.clone())),
@@ -244,7 +247,7 @@ impl<'a> Step<'a> {
     }
 
     /// Gives an embedding the next vector id.
-    pub fn insert_vector(&mut self, owner: MemoryHash, components: Vec<f32>) -> VectorId {
+    pub(crate) fn insert_vector(&mut self, owner: MemoryHash, components: Vec<f32>) -> VectorId {
         let id = VectorId(self.state.next_vector);
         self.state.next_vector += 1;
         let record = VectorRecord {
@@ -256,7 +259,7 @@ impl<'a> Step<'a> {
         id
     }
 
-    pub fn kill_vector(&mut self, id: VectorId) {
+    pub(crate) fn kill_vector(&mut self, id: VectorId) {
         match id.0 < self.history.settings.first_vector {
             true => self.changes.hides_inherited = true,
             false => self.changes.killed.push(id),
@@ -265,7 +268,7 @@ impl<'a> Step<'a> {
 
     /// Gives each record that a branch writes a vector of its own, so that no purge in the parent can
     /// take it away. To be called once, after the command's operations.
-    pub fn copy_inherited_vectors(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn copy_inherited_vectors(&mut self) -> Result<(), StorageError> {
         let first = self.history.settings.first_vector;
         let changed = self
             .changes

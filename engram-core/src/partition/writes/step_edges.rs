@@ -8,12 +8,13 @@ use crate::edges::{
     self, Conflict, Contribution, EdgeRecord, EdgeState, Effect, FoldMark, Removal,
 };
 use crate::keys;
+use crate::migrate::Rule;
 use crate::partition::changes::Touched;
 use crate::partition::overlay::edge_of;
 use crate::partition::records::{ConflictRecord, SourceRemovals, digest, read};
 use crate::storage::{Family, StorageError};
 use crate::types::{
-    Dot, EdgeContext, EdgeKey, MemoryHash, MemoryId, Relation, Release, RequestId, Sequence,
+    Dot, EdgeContext, EdgeKey, MemoryHash, MemoryId, Relation, RequestId, Sequence,
 };
 
 /// A state change, or why there is none; storage may fail on the way.
@@ -73,7 +74,7 @@ impl Step<'_> {
     }
 
     /// As [`Self::contribute`], for a caller that has hashed the ends.
-    pub fn contribute_at(
+    pub(crate) fn contribute_at(
         &mut self,
         key: &EdgeKey,
         edge: &OutEdge,
@@ -109,7 +110,7 @@ impl Step<'_> {
             self.change_edge(&key, to, |state| state.apply_removal(dot, removal, &log))?;
         if changed.is_ok() {
             self.remove_properties(&key, &seen)?;
-            if self.release >= Release::THIRD {
+            if Rule::ParallelRemovals.holds_in(self.release) {
                 let parallel = read::parallel_edges(self.reader, self.partition, &key)?;
                 self.remove_logged(parallel, &seen, evidence)?;
             }
@@ -142,7 +143,7 @@ impl Step<'_> {
     }
 
     /// Stores an edge of a backup; `Ok(false)` when there is one already.
-    pub fn restore_edge(
+    pub(crate) fn restore_edge(
         &mut self,
         restore: &RestoreEdge,
     ) -> Result<Result<bool, Rejection>, StorageError> {
@@ -170,11 +171,14 @@ impl Step<'_> {
 
     /// Removes, under the proposer's context, all edges out of a memory, those included that only
     /// overlays hold so far: what the context names and the log has not seen yet waits.
-    pub fn remove_out_edges(
+    pub(crate) fn remove_out_edges(
         &mut self,
         forget: &Forget,
         evidence: Evidence<'_>,
     ) -> Result<(), StorageError> {
+        if self.skips_out_edges {
+            return Ok(());
+        }
         let from = forget.id.hash();
         let context = self.possible(&forget.context);
         // What waits is kept once, for the memory, not on every edge.
@@ -295,7 +299,11 @@ impl Step<'_> {
     }
 
     /// Changes an edge that was loaded, if it is there.
-    pub fn change_found(&mut self, key: &EdgeKey, change: impl FnOnce(&mut EdgeState) -> Effect) {
+    pub(crate) fn change_found(
+        &mut self,
+        key: &EdgeKey,
+        change: impl FnOnce(&mut EdgeState) -> Effect,
+    ) {
         let Some(touched) = self.changes.edges.get_mut(key) else {
             return;
         };
@@ -321,16 +329,27 @@ impl Step<'_> {
     }
 
     /// Whether the edge is there with another target of the same hash.
-    pub fn collides(&mut self, from: &MemoryId, edge: &OutEdge) -> Result<bool, StorageError> {
+    pub(crate) fn collides(
+        &mut self,
+        from: &MemoryId,
+        edge: &OutEdge,
+    ) -> Result<bool, StorageError> {
         self.collides_at(&EdgeKey::of(from, &edge.to, &edge.relation), &edge.to)
     }
 
-    pub fn collides_at(&mut self, key: &EdgeKey, to: &MemoryId) -> Result<bool, StorageError> {
+    pub(crate) fn collides_at(
+        &mut self,
+        key: &EdgeKey,
+        to: &MemoryId,
+    ) -> Result<bool, StorageError> {
         let found = self.load_edge(key)?.now();
         Ok(found.is_some_and(|record| record.to != *to))
     }
 
-    pub fn load_edge(&mut self, key: &EdgeKey) -> Result<&mut Touched<EdgeRecord>, StorageError> {
+    pub(crate) fn load_edge(
+        &mut self,
+        key: &EdgeKey,
+    ) -> Result<&mut Touched<EdgeRecord>, StorageError> {
         self.changes.edges.get_or_load(key, || {
             let stored = (self.edges_ahead).get(self.reader, &keys::edge(self.partition, key))?;
             let found = stored.map(|it| read::decode_edge(&it)).transpose()?;
@@ -384,7 +403,7 @@ impl Step<'_> {
         }
     }
 
-    pub fn write_edges(&mut self) {
+    pub(crate) fn write_edges(&mut self) {
         let mut reversed: Vec<(&EdgeKey, bool)> = Vec::new();
         for (key, touched) in self.changes.edges.iter() {
             if !touched.is_changed() {
@@ -396,7 +415,7 @@ impl Step<'_> {
                 Some(record) => {
                     self.batch.put(Family::Edges, forward, record.encode());
                     // A branch inherits the reverse key, which a purge in its parent erases while a removal waits here.
-                    let is_revived = self.release >= Release::FOURTH
+                    let is_revived = Rule::RevivedReverseKeys.holds_in(self.release)
                         && self.history.settings.fork.is_some()
                         && touched.before().is_some_and(|it| !has_evidence(&it.state));
                     if !touched.existed() || is_revived {
@@ -431,7 +450,7 @@ impl Step<'_> {
         }
     }
 
-    pub fn write_removals(&mut self) {
+    pub(crate) fn write_removals(&mut self) {
         for (from, touched) in std::mem::take(&mut self.removals) {
             if !touched.is_changed() {
                 continue;

@@ -1,5 +1,7 @@
 //! What the wording of a turn or a question says, apart from its topic. The words are English.
 
+use serde::{Deserialize, Serialize};
+
 const FIRST_PERSON: [&str; 4] = ["i", "my", "we", "our"];
 #[rustfmt::skip]
 const TIME_WORDS: [&str; 24] = [
@@ -23,7 +25,7 @@ const ASKING_WHEN: [&str; 6] = [
 ];
 
 /// A turn's wording, in the bits that nodes exchange.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Form(pub u64);
 
 impl Form {

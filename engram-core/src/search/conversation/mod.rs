@@ -14,6 +14,8 @@ mod weights;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 pub use self::form::{Form, asks_when};
 pub use self::intent::{Intent, overview_topic};
 pub use self::names::names;
@@ -36,7 +38,7 @@ const RANK_OFFSET: f64 = 10.0;
 pub const REPORTED_WITHIN_MILLIS: i64 = 7 * DAY_MILLIS;
 
 /// A message that was read, and how it matches the question.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Turn {
     /// Without the name of the session.
     pub marks: MessageMarks,
@@ -44,7 +46,7 @@ pub struct Turn {
     pub vector: Option<f64>,
     /// Its BM25 score for each of [`Question::terms`].
     pub terms: Vec<f64>,
-    /// The [`sketch`] of its vector, if a [named person](is_by_person) said it. A node of release 0.3 sends none.
+    /// The [`sketch`] of its vector, if a [named person](is_by_person) said it.
     pub sketch: Vec<u8>,
     /// Its [`names`], unless a named person said it.
     pub names: Vec<u32>,

@@ -52,7 +52,6 @@ impl<'a> Projecting<'a> {
         let projected = Projected {
             graph: Arc::new(arrays),
             changed: vertices,
-            slots,
             decay: Decay::None,
             now_millis: 0,
             filtered: aged % 2 == 1,
@@ -194,6 +193,7 @@ proptest! {
     ) {
         let seeds = hashed(&seeds);
         let truth = spread(&graph.whole(), &rules, &seeds);
+        prop_assert_eq!(&run(&graph.whole(), &rules, &seeds, &Shuffled(order)), &truth);
         for aged in [0, aged] {
             let arrays = Projecting::new(&graph, SlotRange::ALL, aged);
             prop_assert_eq!(&run(&arrays, &rules, &seeds, &Alone), &truth);
@@ -211,11 +211,11 @@ proptest! {
     fn threads_give_the_bits_of_the_oracle(
         graph in graphs(), rules in parameters(), seeds in seeds(), aged in any::<u64>(), threads in 2_usize..5,
     ) {
-        let rules = SpreadParameters { explain: false, ..rules };
         let seeds = hashed(&seeds);
         let arrays = Projecting::new(&graph, SlotRange::ALL, aged);
         let truth = spread(&graph.whole(), &rules, &seeds);
-        prop_assert_eq!(run(&arrays, &rules, &seeds, &Threads(threads)), truth);
+        prop_assert_eq!(&run(&arrays, &rules, &seeds, &Threads(threads)), &truth);
+        prop_assert_eq!(&run(&graph.whole(), &rules, &seeds, &Threads(threads)), &truth);
     }
 }
 
@@ -259,9 +259,9 @@ fn a_failed_query_leaves_clean_memory() {
     let arrays = Projecting::new(&graph, SlotRange::ALL, 7);
     let mut failures = 0;
     for reads in 0..20 {
-        arrays.part.reads_left.set(reads);
+        arrays.part.fail_after(reads);
         failures += usize::from(run(&arrays, &rules, &seeds, &Alone).is_err());
-        arrays.part.reads_left.set(u64::MAX);
+        arrays.part.fail_after(u64::MAX);
         assert_eq!(run(&arrays, &rules, &seeds, &Alone), truth);
     }
     assert!(failures > 3, "{failures}");

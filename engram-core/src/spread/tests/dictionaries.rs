@@ -6,11 +6,11 @@ use proptest::prelude::*;
 
 use super::super::scratch::Scratch;
 use super::super::{
-    Adjacency as _, Coordinator, Finished, ONE, PackedFrame, Participant, ParticipantError,
-    ReportEnd, SpreadParameters, SpreadPlan, SpreadStart,
+    Adjacency as _, Alone, Coordinator, Finished, Frame, Message, ONE, Pace, Participant,
+    PartitionPlan, ReportEnd, SpreadParameters, SpreadPlan,
 };
 use super::arrays::Projecting;
-use super::cluster::{Arrays, Bug, Dice, layout, plan, run_with};
+use super::cluster::{Arrays, Bug, Dice, Faults, World, frame_of, layout, participant, plan};
 use super::graph::{Graph, graphs, parameters, seeds};
 use super::layouts::oracle;
 use crate::types::{NodeId, PartitionId};
@@ -19,8 +19,6 @@ use crate::types::{NodeId, PartitionId};
 struct Cluster<'a> {
     graph: &'a Graph,
     partitions: BTreeMap<PartitionId, Projecting<'a>>,
-    /// It sends all arrivals by hash.
-    older_node: Option<NodeId>,
 }
 
 impl<'a> Cluster<'a> {
@@ -28,33 +26,40 @@ impl<'a> Cluster<'a> {
         Self {
             graph,
             partitions: BTreeMap::new(),
-            older_node: None,
         }
     }
 
     /// Gives new arrays to the partitions for which `choose` returns some.
     fn rebuild(&mut self, plan: &SpreadPlan, mut choose: impl FnMut() -> Option<Arrays>) {
-        for place in plan.participants.iter().flat_map(|it| &it.partitions) {
+        for place in &plan.partitions {
             let rebuilt = choose().map(|it| (place.partition, it.of(self.graph, place.slots)));
             self.partitions.extend(rebuilt);
         }
     }
 
-    fn participant(&self, start: SpreadStart, node: NodeId) -> Participant<Projecting<'a>> {
-        let own = start.participants.iter().filter(|it| it.node == node);
-        let own = own.flat_map(|it| &it.partitions).map(|it| it.partition);
-        let parts = own.map(|it| (it, self.partitions[&it].clone())).collect();
-        let mut participant = Participant::new(start, node, parts).expect("a sound start");
-        if self.older_node != Some(node) {
-            participant.use_dictionaries();
-        }
-        participant
+    fn participant(&self, start: (NodeId, SpreadPlan)) -> Participant<Projecting<'a>> {
+        participant(start, &|it: &PartitionPlan| {
+            self.partitions[&it.partition].clone()
+        })
     }
 
-    fn run(&self, plan: &SpreadPlan, schedule: u64) -> (Finished, Vec<(NodeId, PackedFrame)>) {
-        let participant = |start, node| self.participant(start, node);
-        run_with(plan.clone(), Dice(schedule), Bug::None, participant)
+    /// Also returns the frames that were delivered, with their receivers.
+    fn run(&self, plan: &SpreadPlan, schedule: u64) -> (Finished, Vec<(NodeId, Message)>) {
+        let mut world = World::new(plan.clone(), Dice(schedule), Bug::None);
+        let source = |it: &PartitionPlan| self.partitions[&it.partition].clone();
+        let finished = world.run(&source, Faults::default());
+        (finished.expect("it ends"), world.frames)
     }
+
+    /// The frames of one run, with their bytes.
+    fn frames(&self, plan: &SpreadPlan) -> impl Iterator<Item = (Frame, usize)> {
+        let messages = self.run(plan, 1).1.into_iter();
+        messages.map(|(_, mut it)| (frame_of(&mut it).clone(), it.encode().len()))
+    }
+}
+
+fn named(frame: &Frame) -> u64 {
+    frame.sections.iter().map(|it| it.named.len).sum()
 }
 
 proptest! {
@@ -65,10 +70,9 @@ proptest! {
         graph in graphs(),
         queries in prop::collection::vec((parameters(), seeds()), 12),
         (partitions, nodes) in prop::sample::select(vec![(2, 2), (3, 3), (3, 1), (5, 2)]),
-        older_node in prop::option::weighted(0.2, Just(NodeId(2))),
         schedule in any::<u64>(),
     ) {
-        let (mut cluster, mut dice) = (Cluster { older_node, ..Cluster::new(&graph) }, Dice(schedule));
+        let (mut cluster, mut dice) = (Cluster::new(&graph), Dice(schedule));
         for (number, (rules, seeds)) in queries.into_iter().enumerate() {
             let rules = SpreadParameters { explain: number == 7, ..rules };
             let plan = plan(layout(partitions, nodes), rules.clone(), &seeds);
@@ -114,11 +118,9 @@ fn dictionaries_replace_all_hashes_after_the_first_hop_until_the_arrays_differ()
     let mut cluster = Cluster::new(&graph);
     // The arrivals by hash, and the bytes of the frames.
     let cost = |cluster: &Cluster<'_>| {
-        let frames = cluster.run(&plan, 1).1.into_iter();
-        let frames = frames.map(|(_, it)| it).filter(|it| it.hop > 1);
-        frames.fold((0, 0), |(named, bytes), it| {
-            let in_sections: u64 = it.sections.iter().map(|it| it.arrivals.len).sum();
-            (named + in_sections, bytes + it.encode().len())
+        let frames = cluster.frames(&plan).filter(|(it, _)| it.hop > 1);
+        frames.fold((0, 0), |sums, (it, bytes)| {
+            (sums.0 + named(&it), sums.1 + bytes)
         })
     };
     cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
@@ -146,10 +148,9 @@ fn a_hop_that_reaches_few_of_many_memories_sends_numbers_too() {
     let mut cluster = Cluster::new(&graph);
     cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
     learn(&cluster, &plan);
-    let frames = cluster.run(&plan, 1).1.into_iter().map(|(_, it)| it);
-    let (named, numbered) = (frames.filter(|it| it.hop == 2)).fold((0, 0), |sums, it| {
-        let named: u64 = it.sections.iter().map(|it| it.arrivals.len).sum();
-        (sums.0 + named, sums.1 + it.annex.items())
+    let frames = cluster.frames(&plan).filter(|(it, _)| it.hop == 2);
+    let (named, numbered) = frames.fold((0, 0), |sums, (it, _)| {
+        (sums.0 + named(&it), sums.1 + it.amounts())
     });
     assert!(named == 0 && numbered > 100, "{named}, {numbered}");
 }
@@ -158,16 +159,17 @@ fn a_hop_that_reaches_few_of_many_memories_sends_numbers_too() {
 fn a_participant_gives_its_memory_back_with_its_report() {
     let (graph, plan) = dense();
     let plan = SpreadPlan {
-        participants: layout(2, 1),
+        partitions: layout(2, 1),
         ..plan
     };
     let mut cluster = Cluster::new(&graph);
     cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
-    let (node, start) = Coordinator::new(plan).unwrap().starts().remove(0);
+    let start = Coordinator::new(plan).unwrap().starts().remove(0);
     // As many as five nodes with two clients each.
-    let mut all = Vec::from_iter((0..10).map(|_| cluster.participant(start.clone(), node)));
+    let mut all = Vec::from_iter((0..10).map(|_| cluster.participant(start.clone())));
     for participant in &mut all {
-        assert!(participant.begin().unwrap().report.is_some());
+        let step = participant.advance(Pace::Whole, &Alone).unwrap();
+        assert!(step.messages.len() == 1 && participant.is_done());
     }
     for partition in cluster.partitions.values() {
         let graph = &partition.projected().unwrap().graph;
@@ -185,13 +187,12 @@ fn numbers_of_other_arrays_are_refused() {
     cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
     learn(&cluster, &plan);
     let mut frames = cluster.run(&plan, 1).1.into_iter();
-    let (node, frame) = frames.find(|(_, it)| it.hop == 2).unwrap();
+    let (node, frame) = frames
+        .find(|(_, it)| frame_of(&mut it.clone()).hop == 2)
+        .unwrap();
     let starts = Coordinator::new(plan.clone()).unwrap().starts();
-    let (_, start) = starts.into_iter().find(|(to, _)| *to == node).unwrap();
-    let deliver = |cluster: &Cluster<'_>| {
-        let mut participant = cluster.participant(start.clone(), node);
-        participant.on_packed_frame(frame.clone()).map(drop)
-    };
+    let start = starts.into_iter().find(|(to, _)| *to == node).unwrap();
+    let deliver = |cluster: &Cluster<'_>| cluster.participant(start.clone()).receive(frame.clone());
     assert_eq!(deliver(&cluster), Ok(()));
     let larger = Graph {
         there: vec![true; 2 * graph.there.len()],
@@ -200,7 +201,9 @@ fn numbers_of_other_arrays_are_refused() {
     for (graph, arrays) in [(&graph, Arrays::None), (&larger, Arrays::Aged(0))] {
         let mut other = Cluster::new(graph);
         other.rebuild(&plan, || Some(arrays));
-        let refused = deliver(&other);
-        assert!(matches!(refused, Err(ParticipantError::BadFrame { .. })));
+        assert_eq!(
+            deliver(&other),
+            Err("its vertex numbers are of other arrays")
+        );
     }
 }

@@ -423,7 +423,7 @@ fn a_failing_store_is_an_error() {
     let graph = Graph::new(2, &[(0, 1, "r", 1.0)]);
     for reads in 0..4 {
         let part = graph.whole();
-        part.reads_left.set(reads);
+        part.fail_after(reads);
         assert_eq!(
             spread(&part, &rules(), &[(hash(0), ONE)]),
             Err(SpreadError::Adjacency(DiskGone))

@@ -1,6 +1,7 @@
 //! Small graphs in memory, whole or as the partitions that own a range of slots.
 
-use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use proptest::prelude::*;
 
@@ -63,7 +64,7 @@ impl Graph {
         Part {
             graph: self,
             slots,
-            reads_left: Cell::new(u64::MAX),
+            reads_left: Arc::new(u64::MAX.into()),
         }
     }
 }
@@ -74,16 +75,20 @@ pub(super) struct Part<'a> {
     pub(super) graph: &'a Graph,
     slots: SlotRange,
     /// Reading fails when they are used up.
-    pub(super) reads_left: Cell<u64>,
+    reads_left: Arc<AtomicU64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DiskGone;
 
 impl Part<'_> {
+    pub(super) fn fail_after(&self, reads: u64) {
+        self.reads_left.store(reads, Ordering::Relaxed);
+    }
+
     fn index(&self, memory: MemoryHash) -> Result<usize, DiskGone> {
-        self.reads_left
-            .set(self.reads_left.get().checked_sub(1).ok_or(DiskGone)?);
+        let left = self.reads_left.load(Ordering::Relaxed);
+        self.fail_after(left.checked_sub(1).ok_or(DiskGone)?);
         let index = self.graph.index(memory);
         assert!(
             self.slots.contains(id(index).hash_slot()),

@@ -6,7 +6,7 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 
 use super::super::{ReportEnd, SpreadError, SpreadOutcome, SpreadParameters, spread};
-use super::cluster::{Bug, layout, plan, run};
+use super::cluster::{Bug, Faults, layout, plan, run};
 use super::graph::{Graph, graphs, hash, parameters, seeds};
 use crate::types::MemoryHash;
 
@@ -40,7 +40,7 @@ fn agrees(
     bug: Bug,
 ) -> Result<(), String> {
     let plan = plan(layout(partitions, nodes), rules.clone(), seeds);
-    let finished = run(graph, plan, schedule, bug);
+    let finished = run(graph, plan, schedule, (bug, Faults::default()))?;
     let (end, outcome) = oracle(graph, rules, seeds);
     if finished.pinned.len() != partitions as usize {
         return Err(format!(

@@ -1,6 +1,7 @@
 //! The rules by hand, the oracle against a naive model, and every layout against the oracle.
 
 mod arrays;
+mod asynchronous;
 mod cluster;
 mod dictionaries;
 mod directed;
@@ -10,6 +11,5 @@ mod layouts;
 mod naive;
 mod partial;
 mod protocol;
-mod push;
-mod sparse;
+mod rounds;
 mod truth;

@@ -3,13 +3,14 @@
 use proptest::prelude::*;
 
 use super::super::{
-    Coordinator, CoordinatorError, Frame, ONE, Participant, ParticipantError, PlanError, QueryId,
-    Received, Report, ReportEnd, SpreadParameters, SpreadPlan, SpreadStart, WireError,
+    Alone, Arrival, Content, Coordinator, CoordinatorError, Delivery, Message, ONE, Pace,
+    Participant, PlanError, QueryId, Report, ReportEnd, SpreadError, SpreadParameters, SpreadPlan,
+    WireError,
 };
 use super::arrays::Projecting;
-use super::cluster::{Arrays, layout, participant, plan};
-use super::graph::{Graph, hash};
-use crate::types::{NodeId, PartitionId, SlotRange};
+use super::cluster::{Arrays, COORDINATOR, frame_of, layout, participant, plan, source};
+use super::graph::{Graph, Part, hash};
+use crate::types::{NodeId, PartitionId};
 
 fn graph() -> Graph {
     Graph::new(
@@ -36,148 +37,98 @@ fn two_nodes() -> SpreadPlan {
     )
 }
 
-/// Both participants begun, with the frame of hop 1 that the second sent the first.
-fn begun(
-    graph: &Graph,
-) -> (
-    Participant<Projecting<'_>>,
-    Participant<Projecting<'_>>,
-    Frame,
-) {
-    let mut starts = Coordinator::new(two_nodes())
-        .expect("a sound plan")
-        .starts()
-        .into_iter();
-    let mut next = || {
-        let (node, start) = starts.next().expect("two participants");
-        participant(graph, start, node, Arrays::None)
-    };
-    let (mut first, mut second) = (next(), next());
-    assert_eq!(first.begin().expect("it begins").frames.len(), 1);
-    let mut frames = second.begin().expect("it begins").frames;
-    let (to, frame) = frames.pop().expect("one other participant");
-    assert_eq!(
-        (to, frame.hop, frame.sequence, frame.credit),
-        (NodeId(1), 1, 1, 0)
-    );
-    (first, second, frame)
+fn advance(participant: &mut Participant<Projecting<'_>>) -> Vec<(NodeId, Message)> {
+    let step = participant.advance(Pace::Whole, &Alone);
+    step.expect("the graph can be read").messages
+}
+
+fn participants(graph: &Graph, plan: SpreadPlan) -> Vec<Participant<Projecting<'_>>> {
+    let starts = Coordinator::new(plan).expect("a sound plan").starts();
+    let source = source(graph, Arrays::None);
+    Vec::from_iter(starts.into_iter().map(|start| participant(start, &source)))
+}
+
+/// The first of two participants after hop 0, with the frame of hop 1 that the second sent it.
+fn begun(graph: &Graph) -> (Participant<Projecting<'_>>, Message) {
+    let mut both = participants(graph, two_nodes());
+    assert_eq!(advance(&mut both[0]).len(), 1);
+    let (to, mut frame) = advance(&mut both[1]).remove(0);
+    assert_eq!((to, frame_of(&mut frame).hop), (NodeId(1), 1));
+    (both.remove(0), frame)
 }
 
 #[test]
 fn frames_that_do_not_fit_change_nothing() {
     let graph = graph();
-    let (mut first, _, frame) = begun(&graph);
-    let other_attempt = Frame {
-        attempt: 2,
-        ..frame.clone()
-    };
-    assert_eq!(
-        first.on_frame(other_attempt).map(|step| step.received),
-        Ok(Received::Foreign)
-    );
-    let other_query = Frame {
-        query: QueryId([8; 16]),
-        ..frame.clone()
-    };
-    assert_eq!(
-        first.on_frame(other_query).map(|step| step.received),
-        Ok(Received::Foreign)
-    );
-
-    let mut unpaired = frame.clone();
-    unpaired.sections.clear();
-    let mut swapped = frame.clone();
-    swapped.sections[0].from = PartitionId(1_000);
-    let mut unexplained = frame.clone();
-    let arrivals = unexplained
-        .sections
-        .iter_mut()
-        .flat_map(|section| &mut section.arrivals);
-    arrivals.for_each(|arrival| arrival.best = None);
-    for bad in [
-        Frame {
-            source: NodeId(3),
-            ..frame.clone()
+    let (mut first, frame) = begun(&graph);
+    let changes: [fn(&mut Message); 12] = [
+        |it| it.attempt = 2,
+        |it| it.query = QueryId([8; 16]),
+        |it| it.source = NodeId(3),
+        |it| it.source = NodeId(1),
+        |it| it.content = Content::Exhausted(String::new()),
+        |it| frame_of(it).hop = 3,
+        |it| frame_of(it).hop = u32::MAX,
+        |it| frame_of(it).sections[0].hop = 2,
+        |it| frame_of(it).sections[0].from = Some(0),
+        |it| frame_of(it).sections[0].from = None,
+        |it| frame_of(it).sections[0].to = 2,
+        |it| {
+            let named = &mut frame_of(it).sections[0].named;
+            let plain = |arrival| Arrival {
+                best: None,
+                ..arrival
+            };
+            *named = named.iter().map(plain).collect();
         },
-        Frame {
-            source: NodeId(1),
-            ..frame.clone()
-        },
-        Frame {
-            hop: 3,
-            ..frame.clone()
-        },
-        Frame {
-            hop: u32::MAX,
-            ..frame.clone()
-        },
-        unpaired,
-        swapped,
-        unexplained,
-    ] {
-        let source_node = bad.source;
-        let error = first.on_frame(bad).expect_err("it does not fit");
-        assert!(
-            matches!(error, ParticipantError::BadFrame { source_node: told, .. } if told == source_node)
-        );
+    ];
+    for (number, change) in changes.into_iter().enumerate() {
+        let mut bad = frame.clone();
+        change(&mut bad);
+        assert!(first.receive(bad).is_err(), "change {number}");
+        assert!(advance(&mut first).is_empty());
     }
-    assert!(!first.is_over());
-    let late = Frame {
-        hop: 0,
-        ..frame.clone()
-    };
-    assert_eq!(
-        first.on_frame(late).map(|step| step.received),
-        Ok(Received::Repeated)
-    );
+    let mut late = frame.clone();
+    frame_of(&mut late).hop = 0;
+    assert_eq!(first.receive(late), Ok(()));
+    assert!(advance(&mut first).is_empty());
 
-    let step = first
-        .on_frame(frame.clone())
-        .expect("the frame it waits for");
-    assert_eq!((step.received, step.frames.len()), (Received::Accepted, 1));
-    assert_eq!(step.frames[0].1.hop, 2);
-    assert!(step.frames[0].1.lamport > frame.lamport);
-    assert_eq!(
-        first.on_frame(frame).map(|step| step.received),
-        Ok(Received::Repeated)
-    );
+    assert_eq!(first.receive(frame.clone()), Ok(()));
+    let mut sent = advance(&mut first);
+    assert_eq!((sent.len(), frame_of(&mut sent[0].1).hop), (1, 2));
+    assert_eq!(first.receive(frame), Ok(()));
+    assert!(advance(&mut first).is_empty(), "it was a repetition");
 }
 
 #[test]
-fn beginning_twice_and_going_on_after_the_end_do_nothing() {
+fn a_lone_participant_runs_through_and_does_nothing_after_its_end() {
     let graph = graph();
     let plan = plan(layout(3, 1), SpreadParameters::default(), &[(0, ONE)]);
-    let (node, start) = Coordinator::new(plan)
-        .expect("a sound plan")
-        .starts()
-        .remove(0);
-    let mut alone = participant(&graph, start, node, Arrays::None);
-    let step = alone.begin().expect("it begins");
-    assert!(step.frames.is_empty(), "its own frames stay inside");
-    let report = step.report.expect("alone it runs through");
+    let mut alone = participants(&graph, plan).remove(0);
+    let messages = advance(&mut alone);
+    let [(COORDINATOR, message)] = &messages[..] else {
+        panic!("its own frames stay inside: {messages:?}");
+    };
+    let Content::Report(report) = &message.content else {
+        panic!("not a report");
+    };
     assert_eq!(
         (report.end, report.hops.len(), report.activated_total),
         (ReportEnd::Complete, 4, 6)
     );
-    assert!(alone.is_over());
-    let again = alone.begin().expect("nothing");
-    assert!(again.report.is_none() && again.frames.is_empty());
+    assert!(alone.is_done() && advance(&mut alone).is_empty());
 }
 
 #[test]
 fn a_store_that_fails_loses_the_participant() {
     let graph = graph();
     let plan = plan(layout(1, 1), SpreadParameters::default(), &[(0, ONE)]);
-    let (node, start) = Coordinator::new(plan)
-        .expect("a sound plan")
-        .starts()
-        .remove(0);
+    let mut lost = Participant::new(plan, NodeId(1), Delivery::Direct).expect("a sound start");
     let part = graph.whole();
-    part.reads_left.set(3);
-    let partition = start.participants[0].partitions[0].partition;
-    let mut lost = Participant::new(start, node, vec![(partition, part)]).expect("a sound start");
-    assert!(matches!(lost.begin(), Err(ParticipantError::Adjacency(_))));
-    assert!(lost.is_over());
+    part.fail_after(3);
+    lost.open(0, part);
+    let step = lost.advance(Pace::Whole, &Alone);
+    assert!(matches!(step, Err(SpreadError::Adjacency(_))));
 }
 
 #[test]
@@ -187,35 +138,17 @@ fn plans_that_make_no_sense_are_refused() {
         change(&mut plan);
         assert_eq!(Coordinator::new(plan).err(), Some(error));
     };
+    refused(|plan| plan.partitions.clear(), PlanError::Slots { slot: 0 });
     refused(
-        |plan| plan.participants[1].node = NodeId(1),
-        PlanError::NodeTwice(NodeId(1)),
-    );
-    refused(
-        |plan| plan.participants[1].partitions.clear(),
-        PlanError::NoPartition(NodeId(2)),
-    );
-    refused(
-        |plan| plan.participants.clear(),
-        PlanError::Slots { slot: 0 },
-    );
-    refused(
-        |plan| {
-            plan.participants.pop();
-        },
+        |plan| plan.partitions.truncate(1),
         PlanError::Slots { slot: 8_192 },
     );
     refused(
-        |plan| {
-            plan.participants[1].partitions[0].slots = SlotRange {
-                start: 8_191,
-                end: 16_384,
-            }
-        },
+        |plan| plan.partitions[1].slots.start = 8_191,
         PlanError::Slots { slot: 8_192 },
     );
     refused(
-        |plan| plan.participants[1].partitions[0].partition = PartitionId(1_000),
+        |plan| plan.partitions[1].partition = PartitionId(1_000),
         PlanError::PartitionTwice(PartitionId(1_000)),
     );
     refused(
@@ -234,163 +167,105 @@ fn plans_that_make_no_sense_are_refused() {
 
 #[test]
 fn starts_must_fit_their_node() {
-    let graph = graph();
-    let starts = Coordinator::new(two_nodes())
-        .expect("a sound plan")
-        .starts();
-    let (_, start) = &starts[0];
-    let part = || {
-        graph.part(SlotRange {
-            start: 0,
-            end: 8_192,
-        })
+    let coordinator = Coordinator::new(two_nodes()).expect("a sound plan");
+    let (_, start) = coordinator.starts().remove(0);
+    let make = |start: &SpreadPlan, node: u64| {
+        Participant::<Part<'_>>::new(start.clone(), NodeId(node), Delivery::Direct).err()
     };
-    let own = start.participants[0].partitions[0].partition;
-    let make = |start: &SpreadStart, node: u64, parts| {
-        Participant::new(start.clone(), NodeId(node), parts).err()
-    };
-    assert_eq!(make(start, 1, vec![(own, part())]), None);
-    assert_eq!(make(start, 1, vec![]), Some(PlanError::WrongPartitions));
-    let strange = vec![(own, part()), (PartitionId(5), part())];
-    assert_eq!(make(start, 1, strange), Some(PlanError::WrongPartitions));
-    assert_eq!(
-        make(start, 3, vec![]),
-        Some(PlanError::NotAParticipant(NodeId(3)))
-    );
-    let mut foreign = start.clone();
-    foreign.seeds = two_nodes().seeds;
-    assert_eq!(
-        make(&foreign, 1, vec![(own, part())]),
-        Some(PlanError::ForeignSeed)
-    );
+    assert_eq!(make(&start, 1), None);
+    assert_eq!(make(&start, 3), Some(PlanError::NotAParticipant(NodeId(3))));
+    assert_eq!(make(&two_nodes(), 1), Some(PlanError::ForeignSeed));
+    let mut unordered = start;
+    unordered.partitions.reverse();
+    assert_eq!(make(&unordered, 1), Some(PlanError::Slots { slot: 0 }));
 }
 
-fn reports(graph: &Graph) -> (Coordinator, Vec<Report>) {
-    let coordinator = Coordinator::new(two_nodes()).expect("a sound plan");
-    let (mut first, mut second, frame) = begun(graph);
-    let mut to_second = first.on_frame(frame).expect("a sound frame").frames;
-    // The first participant's frame of hop 1 is not at hand any more: begin it anew for it.
-    let mut twin = participant(
-        graph,
-        coordinator.starts().remove(0).1,
-        NodeId(1),
-        Arrays::None,
-    );
-    to_second.extend(twin.begin().expect("it begins").frames);
-    let mut to_first = Vec::new();
-    let mut reports = Vec::new();
-    while let Some(((_, frame), is_first)) = to_second
-        .pop()
-        .map(|frame| (frame, false))
-        .or_else(|| to_first.pop().map(|frame| (frame, true)))
-    {
-        let step = if is_first {
-            first.on_frame(frame)
-        } else {
-            second.on_frame(frame)
-        };
-        let step = step.expect("a sound frame");
-        if is_first {
-            to_second.extend(step.frames)
-        } else {
-            to_first.extend(step.frames)
+/// The reports of both participants, by node.
+fn reports(graph: &Graph) -> Vec<Message> {
+    let (mut both, mut reports) = (participants(graph, two_nodes()), Vec::new());
+    while reports.len() < 2 {
+        for (to, message) in Vec::from_iter(both.iter_mut().flat_map(advance)) {
+            match both.get_mut(to.0 as usize - 1) {
+                Some(participant) => participant.receive(message).expect("a sound frame"),
+                None => reports.push(message),
+            }
         }
-        reports.extend(step.report);
     }
-    assert_eq!(reports.len(), 2);
-    (coordinator, reports)
+    reports
 }
 
 #[test]
 fn reports_that_do_not_fit_are_told() {
-    let graph = graph();
-    let (mut coordinator, reports) = reports(&graph);
-    let [one, two] = [&reports[0], &reports[1]];
-    let stranger = Report {
-        source: NodeId(3),
-        ..one.clone()
-    };
+    let reports = reports(&graph()).into_iter().map(|it| match it.content {
+        Content::Report(report) => *report,
+        other => panic!("not a report: {other:?}"),
+    });
+    let [one, two] = <[Report; 2]>::try_from(Vec::from_iter(reports)).unwrap();
+    let (first, second) = (NodeId(1), NodeId(2));
+    let new = || Coordinator::new(two_nodes()).expect("a sound plan");
+
+    let mut coordinator = new();
     assert_eq!(
-        coordinator.on_report(stranger),
+        coordinator.on_report(NodeId(3), one.clone()),
         Err(CoordinatorError::NotAParticipant(NodeId(3)))
     );
-    assert_eq!(
-        coordinator.on_report(Report {
-            attempt: 9,
-            ..one.clone()
-        }),
-        Ok(None)
-    );
-    assert_eq!(coordinator.on_report(one.clone()), Ok(None));
-    assert_eq!(coordinator.on_report(one.clone()), Ok(None));
-    assert_eq!(coordinator.outstanding().collect::<Vec<_>>(), [two.source]);
+    assert_eq!(coordinator.on_report(first, one.clone()), Ok(None));
+    assert_eq!(coordinator.on_report(first, one.clone()), Ok(None));
+    assert_eq!(coordinator.outstanding().collect::<Vec<_>>(), [second]);
     let other_end = Report {
         end: ReportEnd::TooManyActivated { hop: 1 },
         ..two.clone()
     };
-    assert!(matches!(
-        coordinator.on_report(other_end),
-        Err(CoordinatorError::Contradiction(..))
-    ));
-
-    let mut unnamed = Coordinator::new(two_nodes()).expect("a sound plan");
     assert_eq!(
-        unnamed.on_report(Report {
-            names: Default::default(),
-            ..one.clone()
-        }),
-        Ok(None)
+        coordinator.on_report(second, other_end),
+        Err(CoordinatorError::Contradiction(first, second))
     );
+
+    let mut unnamed = new();
+    let nameless = Report {
+        names: Vec::new(),
+        ..one.clone()
+    };
+    assert_eq!(unnamed.on_report(first, nameless), Ok(None));
     assert!(matches!(
-        unnamed.on_report(two.clone()),
+        unnamed.on_report(second, two.clone()),
         Err(CoordinatorError::Unnamed(_))
     ));
 
-    let mut sound = Coordinator::new(two_nodes()).expect("a sound plan");
-    assert_eq!(sound.on_report(two.clone()), Ok(None));
-    let finished = sound
-        .on_report(one.clone())
-        .expect("sound reports")
-        .expect("the last one");
-    assert_eq!(finished.outcome.activated_total, 6);
-    assert!(
-        finished
-            .outcome
-            .activated
-            .iter()
-            .any(|one| one.memory == hash(5))
-    );
-    assert_eq!(sound.on_report(one.clone()), Ok(None));
+    let mut sound = new();
+    assert_eq!(sound.on_report(second, two), Ok(None));
+    let finished = sound.on_report(first, one.clone()).expect("sound reports");
+    let outcome = finished.expect("the last one").outcome;
+    assert_eq!(outcome.activated_total, 6);
+    assert!(outcome.activated.iter().any(|one| one.memory == hash(5)));
+    assert_eq!(sound.on_report(first, one), Ok(None));
 }
 
 #[test]
 fn versions_and_lengths_are_checked() {
-    let (_, start) = Coordinator::new(two_nodes())
-        .expect("a sound plan")
-        .starts()
-        .remove(0);
+    let start = two_nodes();
     let bytes = start.encode();
-    assert_eq!(SpreadStart::decode(&bytes), Ok(start));
+    assert_eq!(SpreadPlan::decode(&bytes), Ok(start));
     let mut newer = bytes.clone();
     newer[0] = 9;
     assert!(matches!(
-        SpreadStart::decode(&newer),
+        SpreadPlan::decode(&newer),
         Err(WireError::Version { found: 9, .. })
     ));
     let mut longer = bytes.clone();
     longer.push(0);
     assert!(matches!(
-        SpreadStart::decode(&longer),
-        Err(WireError::Malformed { .. })
+        SpreadPlan::decode(&longer),
+        Err(WireError::Malformed(_))
     ));
     assert!(matches!(
-        SpreadStart::decode(&bytes[..9]),
-        Err(WireError::Malformed { .. })
+        SpreadPlan::decode(&bytes[..9]),
+        Err(WireError::Malformed(_))
     ));
-    assert!(Frame::decode(&[]).is_err());
+    assert!(Message::decode(&[]).is_err());
     let huge = vec![1; crate::limits::SPREAD_START_BYTES_MAX + 1];
     assert!(matches!(
-        SpreadStart::decode(&huge),
+        SpreadPlan::decode(&huge),
         Err(WireError::TooLong { .. })
     ));
 }
@@ -407,22 +282,27 @@ proptest! {
             bytes[position] ^= flip;
             bytes
         };
-        let (mut first, _, frame) = begun(&graph);
-        if let Ok(frame) = Frame::decode(&damaged(frame.encode())) {
-            let arrivals = frame.sections.iter().flat_map(|section| &section.arrivals);
+        let (mut first, frame) = begun(&graph);
+        if let Ok(message) = Message::decode(&damaged(frame.encode())) {
             // The test's graph insists on memories that it knows.
-            if arrivals.clone().all(|arrival| (0..6).any(|index| hash(index) == arrival.target)) {
-                let _ = first.on_frame(frame);
+            let is_known = |arrival: Arrival| (0..6).any(|index| hash(index) == arrival.target);
+            let are_known = match &message.content {
+                Content::Frame(frame) => frame.sections.iter().flat_map(|it| it.named.iter()).all(is_known),
+                _ => true,
+            };
+            if are_known && first.receive(message).is_ok() {
+                advance(&mut first);
             }
         }
-        let (mut coordinator, reports) = reports(&graph);
-        for report in reports {
-            if let Ok(report) = Report::decode(&damaged(report.encode())) {
-                let _ = coordinator.on_report(report);
+        let mut coordinator = Coordinator::new(two_nodes()).expect("a sound plan");
+        for report in reports(&graph) {
+            if let Ok(Message { source, content: Content::Report(report), .. }) = Message::decode(&damaged(report.encode())) {
+                let _ = coordinator.on_report(source, *report);
             }
         }
-        let (_, start) = Coordinator::new(two_nodes()).expect("a sound plan").starts().remove(0);
-        let _ = SpreadStart::decode(&damaged(start.encode()));
-        let _ = (SpreadStart::decode(&noise), Frame::decode(&noise), Report::decode(&noise));
+        if let Ok(start) = SpreadPlan::decode(&damaged(two_nodes().encode())) {
+            let _ = Participant::<Part<'_>>::new(start, NodeId(1), Delivery::Rounds);
+        }
+        let _ = (SpreadPlan::decode(&noise), Message::decode(&noise));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::{Finished, ParticipantPlan, SpreadParameters, spread};
+use super::super::{Finished, PartitionPlan, SpreadParameters, spread};
 use super::graph::{Graph, hash, id};
 use crate::types::{MemoryHash, PartitionId};
 
@@ -29,10 +29,9 @@ pub(super) fn truth(
         .collect()
 }
 
-fn partition_of(participants: &[ParticipantPlan], memory: usize) -> PartitionId {
+fn partition_of(partitions: &[PartitionPlan], memory: usize) -> PartitionId {
     let slot = id(memory).hash_slot();
-    let mut plans = participants.iter().flat_map(|one| &one.partitions);
-    let plan = plans.find(|plan| plan.slots.contains(slot));
+    let plan = partitions.iter().find(|plan| plan.slots.contains(slot));
     plan.expect("slots are covered").partition
 }
 
@@ -40,7 +39,7 @@ fn partition_of(participants: &[ParticipantPlan], memory: usize) -> PartitionId 
 /// is not. `finished` must hold all memories that counted.
 pub(super) fn check(
     graph: &Graph,
-    participants: &[ParticipantPlan],
+    partitions: &[PartitionPlan],
     truth: &BTreeMap<MemoryHash, u64>,
     finished: &Finished,
 ) -> Result<(), String> {
@@ -58,7 +57,7 @@ pub(super) fn check(
         let missing = true_total
             .checked_sub(total)
             .ok_or_else(|| format!("memory {memory} has {total}, the truth is {true_total}"))?;
-        let allowed = bound.of(partition_of(participants, memory));
+        let allowed = bound.of(partition_of(partitions, memory));
         if u128::from(missing) > allowed {
             return Err(format!(
                 "memory {memory} lacks {missing}, more than {allowed}"

@@ -62,7 +62,7 @@ pub fn truncate(path: &Path, length: u64) -> io::Result<u64> {
 /// Exclusive access to a store's directory, held from before RocksDB opens it.
 #[derive(Debug)]
 pub struct StoreLock {
-    directory: Option<DirectoryLock>,
+    _directory: DirectoryLock,
     path: PathBuf,
 }
 
@@ -76,7 +76,7 @@ impl StoreLock {
         };
         let directory = DirectoryLock::try_acquire(path).map_err(io_error(path))?;
         let lock = Self {
-            directory: Some(directory.ok_or_else(in_use)?),
+            _directory: directory.ok_or_else(in_use)?,
             path: path.to_owned(),
         };
         // Release 0.1, and file systems that cannot lock a directory, have only RocksDB's lock. It is tested
@@ -90,13 +90,6 @@ impl StoreLock {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
-    }
-}
-
-// Part of the released API.
-impl Drop for StoreLock {
-    fn drop(&mut self) {
-        self.directory = None;
     }
 }
 

@@ -65,7 +65,7 @@ impl Reserve {
     }
 
     /// The most that a flush or a compaction should write at once.
-    pub fn part_max(&self) -> u64 {
+    pub(crate) fn part_max(&self) -> u64 {
         self.part_max
     }
 
@@ -112,12 +112,12 @@ impl Reserve {
     }
 
     /// Whether most of the part that stays free is used.
-    pub fn is_down_to_ballast(&self) -> bool {
+    pub(crate) fn is_down_to_ballast(&self) -> bool {
         self.available() < self.part() + self.part() / 4
     }
 
     /// What a compaction may write, unless there is room for its largest step.
-    pub fn rewrite_limit(&self) -> Option<u64> {
+    pub(crate) fn rewrite_limit(&self) -> Option<u64> {
         let available = self.available();
         let limit = available.saturating_sub((available / WRITES_DIVISOR).max(KEPT_BYTES));
         (available < self.part_max - self.part_max / WRITES_DIVISOR).then_some(limit)
@@ -192,7 +192,7 @@ impl Reserve {
     }
 
     /// Frees the ballast for a compaction, whose output is not known before. Writes keep a share of it.
-    pub fn lend_most(&self) {
+    pub(crate) fn lend_most(&self) {
         if self.room().fullness != Fullness::Roomy {
             let mut ballast = self.ballast.lock();
             let kept = (*ballast / WRITES_DIVISOR).max(KEPT_BYTES);

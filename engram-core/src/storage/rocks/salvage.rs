@@ -14,7 +14,7 @@ use super::files::{
     CURRENT, MANIFEST_PREFIX, StoreLock, TABLE_SUFFIX, WAL_SUFFIX, io_error, numbered, truncate,
 };
 use super::recovery::{Baseline, current_manifest, cut_wal, describe_loss, torn_manifest_tail};
-use super::{RocksSettings, RocksStorage, open_error, read_error, tables};
+use super::{RocksOptions, RocksStorage, open_error, read_error, tables};
 use crate::storage::wal::{Side, decode_batch};
 use crate::storage::{
     Batch, Durability, Family, Order, Reader as _, Storage as _, StorageError, prefix_end,
@@ -49,7 +49,7 @@ impl Salvage {
     pub fn run(
         source: &StoreLock,
         workspace: &Path,
-        settings: RocksSettings,
+        settings: RocksOptions,
     ) -> Result<Self, StorageError> {
         let source = source.path();
         let (target, scratch) = (workspace.join("store"), workspace.join("scratch"));
@@ -69,7 +69,7 @@ impl Salvage {
                 findings.push("a table file has unreadable blocks".into());
                 drop(storage);
                 fs::rename(&target, &scratch).map_err(io_error(&target))?;
-                (RocksStorage::open_with(&scratch, settings)?, Some(baseline))
+                (RocksStorage::open(&scratch, settings)?, Some(baseline))
             }
             Err(StorageError::Corrupt { reason, .. }) => {
                 let reason = reason.replace(&*target.to_string_lossy(), &source.to_string_lossy());
@@ -80,7 +80,7 @@ impl Salvage {
             Err(error) => return Err(error),
         };
         link_staged_tables(source, &target).map_err(io_error(&target))?;
-        let storage = RocksStorage::open_with(&target, settings)?;
+        let storage = RocksStorage::open(&target, settings)?;
         for family in Family::ALL {
             if !copy_family(&readable, &storage, family)? {
                 let family = family.name();
@@ -139,7 +139,7 @@ impl Salvage {
 fn open_prefix(
     source: &Path,
     target: &Path,
-    settings: RocksSettings,
+    settings: RocksOptions,
     findings: &mut Vec<String>,
 ) -> Result<(RocksStorage, Baseline, bool), StorageError> {
     let failed = io_error(source);
@@ -182,7 +182,7 @@ fn open_prefix(
     }
     // Families are flushed separately, so a table can hold writes from after the gap.
     let is_consistent = !verdict.loses_writes() || baseline.in_tables <= verdict.recovered;
-    let storage = RocksStorage::open_with(target, settings)?;
+    let storage = RocksStorage::open(target, settings)?;
     Ok((storage, baseline, is_consistent))
 }
 
@@ -190,13 +190,13 @@ fn open_prefix(
 fn open_tables(
     source: &Path,
     target: &Path,
-    settings: RocksSettings,
+    settings: RocksOptions,
 ) -> Result<RocksStorage, StorageError> {
     link_tables(source, target).map_err(io_error(target))?;
     if !numbered(target, "", TABLE_SUFFIX).is_ok_and(|tables| tables.is_empty()) {
         DB::repair(&Options::default(), target).map_err(|error| open_error(target, &error))?;
     }
-    RocksStorage::open_with(target, settings)
+    RocksStorage::open(target, settings)
 }
 
 fn link_tables(source: &Path, target: &Path) -> io::Result<()> {

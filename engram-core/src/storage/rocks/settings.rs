@@ -17,13 +17,15 @@ const OPEN_FILES_MAX: usize = 0x40_0000;
 /// Half of the usual soft limit of 1,024 descriptors.
 const OPEN_FILES_DEFAULT: usize = 512;
 
-/// Sizes of one node's database. All in bytes.
+/// The resource limits of one node's database.
 #[derive(Clone, Copy, Debug)]
 pub struct RocksOptions {
     /// Cache of data, index and filter blocks, shared by all families.
     pub block_cache_bytes: usize,
     /// Memory table of one family before it is flushed.
     pub write_buffer_bytes: usize,
+    /// Table files that stay open. Others are reopened on demand.
+    pub max_open_files: usize,
 }
 
 impl Default for RocksOptions {
@@ -31,20 +33,12 @@ impl Default for RocksOptions {
         Self {
             block_cache_bytes: 256 << 20,
             write_buffer_bytes: 64 << 20,
+            max_open_files: OPEN_FILES_DEFAULT,
         }
     }
 }
 
-/// All resource limits of a store. Build one with [`Self::from_budgets`] or from [`RocksOptions`].
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct RocksSettings {
-    pub sizes: RocksOptions,
-    /// Table files that stay open. Others are reopened on demand.
-    pub max_open_files: usize,
-}
-
-impl RocksSettings {
+impl RocksOptions {
     /// The smallest memory budget that a store keeps to, in bytes.
     pub const MEMORY_BYTES_MIN: usize = 16 << 20;
     /// The smallest descriptor budget that a store keeps to.
@@ -55,13 +49,11 @@ impl RocksSettings {
     #[must_use]
     pub fn from_budgets(memory_bytes: usize, descriptors: usize) -> Self {
         let memory_bytes = memory_bytes.max(Self::MEMORY_BYTES_MIN);
-        let write_buffer_bytes = (memory_bytes / MEMTABLE_BUDGET_DIVISOR)
-            .min(RocksOptions::default().write_buffer_bytes);
+        let write_buffer_bytes =
+            (memory_bytes / MEMTABLE_BUDGET_DIVISOR).min(Self::default().write_buffer_bytes);
         Self {
-            sizes: RocksOptions {
-                block_cache_bytes: memory_bytes - MEMTABLES * write_buffer_bytes,
-                write_buffer_bytes,
-            },
+            block_cache_bytes: memory_bytes - MEMTABLES * write_buffer_bytes,
+            write_buffer_bytes,
             max_open_files: descriptors
                 .saturating_sub(OTHER_DESCRIPTORS)
                 .clamp(OPEN_FILES_MIN, OPEN_FILES_MAX),
@@ -71,8 +63,8 @@ impl RocksSettings {
     /// Bytes that the block cache and all memtables can take together.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        let memtables = self.sizes.write_buffer_bytes.saturating_mul(MEMTABLES);
-        self.sizes.block_cache_bytes.saturating_add(memtables)
+        let memtables = self.write_buffer_bytes.saturating_mul(MEMTABLES);
+        self.block_cache_bytes.saturating_add(memtables)
     }
 
     /// File descriptors to reserve for the store.
@@ -83,20 +75,5 @@ impl RocksSettings {
 
     pub(super) fn open_files(&self) -> usize {
         self.max_open_files.clamp(OPEN_FILES_MIN, OPEN_FILES_MAX)
-    }
-}
-
-impl Default for RocksSettings {
-    fn default() -> Self {
-        RocksOptions::default().into()
-    }
-}
-
-impl From<RocksOptions> for RocksSettings {
-    fn from(sizes: RocksOptions) -> Self {
-        Self {
-            sizes,
-            max_open_files: OPEN_FILES_DEFAULT,
-        }
     }
 }

@@ -20,7 +20,6 @@ use crate::planted;
 
 /// The state in which a WAL was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Condition {
     Intact,
     /// Writes that were never synced are incomplete. Dropping them loses nothing that was acknowledged.
@@ -94,7 +93,7 @@ impl Scan {
     }
 
     /// Names the file that the WAL must start with.
-    pub fn expect_first_file(&mut self, file: u64) {
+    pub(crate) fn expect_first_file(&mut self, file: u64) {
         self.first_file = Some(file);
     }
 

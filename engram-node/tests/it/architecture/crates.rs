@@ -10,44 +10,68 @@ const CLIENT: &str = "types proto client seams platform";
 
 /// Each crate of the product: its directory, and the crates that it may depend on, without `engram-`.
 const CRATES: &[(&str, &[&str])] = &[
-    ("crates/types", &[]),
-    ("crates/platform", &[]),
-    ("crates/encoding", &[]),
-    ("crates/http", &["platform"]),
-    ("crates/embed", &["types http platform"]),
-    ("crates/cypher", &["types encoding"]),
-    ("crates/bolt", &["cypher"]),
-    ("crates/seams", &["types platform"]),
-    ("engram-core", &["types platform"]),
+    ("crates/base/types", &[]),
+    ("crates/base/platform", &[]),
+    ("crates/base/encoding", &[]),
+    ("crates/base/sort", &["types"]),
+    ("crates/base/http", &["platform"]),
+    ("crates/node/embed", &["types http platform"]),
+    ("crates/node/cypher", &["types encoding"]),
+    ("crates/node/bolt", &["cypher"]),
+    ("crates/base/seams", &["types platform"]),
+    ("engram-core", &["types platform sort"]),
     ("engram-proto", &["types"]),
     ("engram-client", &["types proto"]),
-    ("crates/cluster", &["types proto seams core platform http"]),
     (
-        "crates/server",
-        &[CLIENT, "core cluster bolt cypher embed encoding http pack"],
+        "crates/node/cluster",
+        &["types proto seams core platform http"],
     ),
-    ("crates/pack", &["core proto http"]),
+    (
+        "crates/node/server",
+        &[CLIENT, "core cluster api query bolt cypher embed pack"],
+    ),
+    (
+        "crates/node/api",
+        &["proto client core cluster cypher pack"],
+    ),
+    (
+        "crates/node/query",
+        &["proto core cluster api bolt cypher encoding http pack"],
+    ),
+    ("crates/node/pack", &["core proto http sort"]),
     ("wasm", &["core proto pack code"]),
+    (
+        "tools/add",
+        &[CLIENT, "code documents encoding import-export"],
+    ),
     ("tools/backup", &[CLIENT]),
+    ("tools/bench", &[CLIENT]),
     ("tools/code", &[CLIENT, "encoding"]),
     ("tools/documents", &["platform encoding"]),
-    ("tools/mcp", &[CLIENT, "code"]),
+    (
+        "tools/import-export",
+        &[CLIENT, "backup bolt cypher encoding sort"],
+    ),
+    ("tools/mcp", &[CLIENT, "code encoding"]),
     (
         "tools/cli",
         &[
             CLIENT,
-            "backup bolt code cypher documents encoding http mcp",
+            "add backup bench code documents encoding http import-export mcp",
         ],
     ),
-    ("tools/demo", &[CLIENT, "cli"]),
+    ("tools/demo", &[CLIENT, "cli import-export"]),
     (
         "engram-node",
-        &[CLIENT, "core cluster server backup cli demo documents"],
+        &[
+            CLIENT,
+            "core cluster query server backup cli demo documents",
+        ],
     ),
     // It pulls backups with the code of production, under faults.
     (
         "simulation",
-        &[CLIENT, "core cluster server backup serializability"],
+        &[CLIENT, "core cluster api server backup serializability"],
     ),
 ];
 
@@ -80,7 +104,7 @@ fn no_crate_depends_on_one_above_it() {
 #[test]
 fn every_crate_has_a_rule_and_says_what_it_is() {
     let rules = BTreeMap::from_iter(CRATES.iter().copied());
-    for parent in ["crates", "tools"] {
+    for parent in ["crates/base", "crates/node", "tools"] {
         for entry in fs::read_dir(workspace().join(parent)).expect("a directory") {
             let entry = entry.expect("an entry");
             let directory = format!("{parent}/{}", entry.file_name().display());

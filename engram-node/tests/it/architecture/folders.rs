@@ -8,53 +8,49 @@ use super::{rust_files, workspace};
 
 /// The folders of each large crate, from the bottom up. Those joined by `+` may import each other.
 const LAYERS: &[(&str, &str)] = &[
+    ("tools/cli", "terminal context options commands"),
     (
-        "tools/cli",
-        "terminal formats bulk context options commands",
+        "tools/import-export",
+        "formats bulk error import keywords neo4j export",
     ),
     (
-        "crates/types",
+        "crates/base/types",
         "backoff cache components planted state storage vector limits record model time value scope edges rows filter neighbors split text conversation derivation \
-         history+device_sync+command+transaction compat",
+         history+device_sync+command+transaction",
     ),
     (
         "engram-core",
-        "cases by_hash sync storage sort checkpoint edges reach walk kernel keys search index consolidate spread partition \
+        "cases migrate by_hash sync storage checkpoint edges reach walk kernel keys search index consolidate spread partition \
          load embedded",
     ),
     (
-        "crates/cluster",
-        "seams memory config telemetry transport staging consensus control bootstrap membership liveness \
+        "crates/node/cluster",
+        "seams memory config telemetry transport staging consensus control migrate bootstrap membership liveness \
          replica placement routing overlay repair os",
     ),
     (
-        "crates/server",
-        "jobs embedding security commands api doors http server local",
+        "crates/node/server",
+        "embedding security commands services doors http server local",
+    ),
+    (
+        "crates/node/api",
+        "jobs embedding tokens base graph memories text history admin pack",
     ),
 ];
 
 /// The same for the folders of a large module: its crate, its name, and its layers.
-const ROOMS: &[(&str, &str, &str)] = &[
-    (
-        "crates/server",
-        "api",
-        "base graph memories text history admin query pack services+Services+tickets compat peers",
-    ),
-    (
-        "engram-core",
-        "partition",
-        "records overlay indexes+reads changes writes maintenance checkpoint history device_sync transaction open \
+const ROOMS: &[(&str, &str, &str)] = &[(
+    "engram-core",
+    "partition",
+    "records overlay indexes+reads changes writes maintenance checkpoint history device_sync transaction open \
          transfer split evaluate apply shared",
-    ),
-];
+)];
 
 /// The children of the module `root` that the product code of the file at `path`, below it, names.
-/// Re-exports that keep a path of 0.1 do not count.
 fn imports(root: &str, path: &str, source: &str) -> BTreeSet<String> {
     let product = source.split("\nmod tests {").next().unwrap_or_default();
     let lines = product
         .lines()
-        .filter(|line| !line.ends_with(" of 0.1."))
         .map(|line| line.split("//").next().unwrap_or_default());
     let code = lines.collect::<Vec<_>>().join(" ");
     let depth = path.trim_end_matches("/mod.rs").split('/').count();
@@ -149,7 +145,7 @@ fn no_folder_imports_one_above_it() {
             let is_test = ["tests", "fakes.rs", "samples.rs"]
                 .iter()
                 .any(|it| path.contains(it));
-            if !is_test && path != "lib.rs" && path != "mod.rs" {
+            if !is_test && !["lib.rs", "mod.rs", "operations.rs"].contains(&path) {
                 let upward =
                     upward_imports(&module, layers, path, &fs::read_to_string(&file).unwrap());
                 found.extend(

@@ -58,32 +58,26 @@ fn assert_only_in(words: &[&str], roots: &[&str], allowed: &[&str]) {
     }
 }
 
-const SERVER: &[&str] = &["crates/cluster", "crates/server", "engram-node/src"];
+const SERVER: &[&str] = &[
+    "crates/node/cluster",
+    "crates/node/api",
+    "crates/node/query",
+    "crates/node/server",
+    "engram-node/src",
+];
 
 #[test]
 fn only_consensus_speaks_openraft() {
     assert_only_in(
         &["openraft::", "openraft_rt_tokio::"],
         SERVER,
-        &["crates/cluster/src/consensus"],
-    );
-}
-
-#[test]
-fn only_compat_modules_know_how_internal_commands_travel() {
-    assert_only_in(
-        &["HistoryCommand::Internal", "HistoryCommand::SetCodes"],
-        &["crates", "engram-proto/src"],
-        &[
-            "crates/types/src/compat.rs",
-            "engram-proto/src/convert/log/compat.rs",
-        ],
+        &["crates/node/cluster/src/consensus"],
     );
 }
 
 #[test]
 fn only_membership_speaks_foca() {
-    assert_only_in(&["foca::"], SERVER, &["crates/cluster/src/membership"]);
+    assert_only_in(&["foca::"], SERVER, &["crates/node/cluster/src/membership"]);
 }
 
 #[test]
@@ -91,7 +85,7 @@ fn only_one_file_speaks_opentelemetry() {
     assert_only_in(
         &["opentelemetry"],
         SERVER,
-        &["crates/cluster/src/telemetry/otlp.rs"],
+        &["crates/node/cluster/src/telemetry/otlp.rs"],
     );
 }
 
@@ -101,7 +95,7 @@ fn http_clients_are_built_in_one_place() {
         &["tls::install_provider"],
         &["crates", "tools", "engram-node/src"],
         &[
-            "crates/http",
+            "crates/base/http",
             // `object_store` builds its own client, from the settings of AWS.
             "tools/backup/src/aws",
         ],
@@ -117,7 +111,7 @@ fn only_the_seams_touch_the_machine() {
         "SystemTime::now",
         "Instant::now",
     ];
-    assert_only_in(&words, &SERVER[..2], &["crates/cluster/src/os"]);
+    assert_only_in(&words, &SERVER[..4], &["crates/node/cluster/src/os"]);
 }
 
 #[test]
@@ -135,7 +129,7 @@ fn only_the_platform_crate_is_specific_to_unix() {
         .flat_map(|it| mentions(&workspace().join(it), &words))
     {
         let path = file.strip_prefix(workspace()).unwrap().to_str().unwrap();
-        let is_exempt = ["crates/platform/", "/test", "/examples/"]
+        let is_exempt = ["crates/base/platform/", "/test", "/examples/"]
             .iter()
             .any(|it| path.contains(it));
         let source = fs::read_to_string(&file).unwrap();
@@ -194,13 +188,17 @@ fn the_core_is_sans_io() {
     // The maps of hashes and terms have no random seed, and answers do not depend on their order.
     assert_only_in(
         &words,
-        &["engram-core/src", "crates/types/src"],
+        &[
+            "engram-core/src",
+            "crates/base/types/src",
+            "crates/base/sort/src",
+        ],
         &[
             // Their maps are only looked up, so their order shows nowhere.
-            "crates/types/src/cache.rs",
-            "crates/types/src/text/batch.rs",
-            "crates/types/src/text/excerpt.rs",
-            "crates/types/src/text/languages.rs",
+            "crates/base/types/src/cache.rs",
+            "crates/base/types/src/text/batch.rs",
+            "crates/base/types/src/text/excerpt.rs",
+            "crates/base/types/src/text/languages.rs",
             "engram-core/src/by_hash.rs",
             "engram-core/src/index/tests",
             "engram-core/src/kernel/tests.rs",

@@ -2,11 +2,11 @@
 
 use engram_bolt::packstream::encode;
 use engram_client::{Client, types as v1};
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
 use engram_core::types::HashSlot;
 use engram_cypher::{Map, Value};
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
+use engram_demo::harness::wait::until;
 
 use super::wire::{BEGIN, COMMIT, Node, PULL_ALL, run};
 use crate::hosts::http_get;

@@ -101,7 +101,7 @@ async fn only_a_database_that_exists_has_a_routing_table() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_id_that_two_nodes_share_finds_neither() {
+async fn an_id_finds_the_older_of_two_nodes_whose_hashes_give_it() {
     let node = Node::start(&[]).await;
     let mut wire = node.client();
     // The hashes of the two element ids agree in their first 53 bits.
@@ -109,6 +109,5 @@ async fn an_id_that_two_nodes_share_finds_neither() {
     wire.query("CREATE ({_id: '0b1eda966db2ba'})");
     assert_eq!(wire.query(lookup), "['0b1eda966db2ba']");
     wire.query("CREATE ({_id: '0170a25672ce07'})");
-    let answer = wire.ask(&[&run(lookup), PULL_ALL]).concat();
-    assert!(answer.contains("use elementId()"), "{answer}");
+    assert_eq!(wire.query(lookup), "['0b1eda966db2ba']");
 }

@@ -1,8 +1,8 @@
 //! Transactions whose first statement names one node by a unique key, on several partitions.
 
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
+use engram_demo::harness::wait::until;
 
 use super::wire::{BEGIN, COMMIT, Node, PULL_ALL, Wire, run};
 use crate::hosts::http_get;

@@ -29,8 +29,8 @@ async fn messages_and_results_over_a_limit_are_refused() {
             "ends within",
         ),
         (
-            with_parameter(&vec![0; 17 << 20]),
-            "more than 16777216 bytes",
+            with_parameter(&vec![0; 65 << 20]),
+            "more than 67108864 bytes",
         ),
         (run(repeated), "QueryLimit"),
     ] {

@@ -1,4 +1,4 @@
-//! The Bolt port, from raw sockets. `crates/bolt/tests/driver` tests it with Neo4j's driver.
+//! The Bolt port, from raw sockets. `crates/node/bolt/tests/driver` tests it with Neo4j's driver.
 
 mod cluster;
 mod drivers;

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use engram_bolt::packstream::encode;
 use engram_client::{Client, Outcome, types as v1};
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
 use engram_core::types::HashSlot;
 use engram_cypher::{Map, Value};
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
+use engram_demo::harness::wait::until;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::wire::{BEGIN, COMMIT, Node, PULL_ALL, run};
@@ -219,11 +219,22 @@ async fn a_node_is_found_by_id_or_key_while_another_partition_is_down() {
     wire.query("CREATE CONSTRAINT FOR (p:Person) REQUIRE p.number IS UNIQUE");
     wire.query("UNWIND range(1, 24) AS i CREATE (:Person {_id: 'p' + i, number: i})");
     // A bulk load does not examine its rows, and the property takes the place of the id.
-    let rows = node.cluster.data_dir(0).with_file_name("rows.jsonl");
-    let row = |it| format!("{{\"id\":\"m{it}\",\"properties\":{{\"_id\":\"p{it}\"}}}}\n");
-    std::fs::write(&rows, String::from_iter((1..=24).map(row))).unwrap();
-    let load = "import loaded --create --dimension 2 --partitions 3 --replicas 1 --bulk --memories";
-    engram(&node, 0, &format!("{load} {}", rows.display())).unwrap();
+    engram(
+        &node,
+        0,
+        "space create loaded --dimension 2 --partitions 3 --replicas 1",
+    )
+    .unwrap();
+    let row = |it| v1::Memory {
+        id: format!("m{it}"),
+        properties: [("_id".to_owned(), serde_json::json!(format!("p{it}")).into())].into(),
+        ..Default::default()
+    };
+    let mut load = crate::load::held(&client.space("loaded"), 1).await.unwrap();
+    load.send((1..=24).map(row).collect(), Vec::new())
+        .await
+        .unwrap();
+    load.commit(|_| {}).await.unwrap();
 
     let partitions = client.partitions(Some(SPACE)).await.unwrap();
     let lost = node.cluster.addresses(2).unwrap().node;

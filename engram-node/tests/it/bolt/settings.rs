@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use engram_node::config::StartArgs;
+use engram_cluster::config::StartArgs;
 
 use super::wire::{HELLO, LOGON, Node};
 
@@ -16,21 +16,20 @@ async fn the_agent_and_the_default_database_can_be_set() {
 }
 
 #[test]
-fn bolt_is_off_unless_asked_for_and_a_program_that_cannot_serve_it_says_so() {
+fn bolt_is_off_unless_asked_for_and_a_flag_overrides_the_file() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let args = || StartArgs {
         data_dir: Some("unused".into()),
         config: Some(file.path().to_owned()),
         ..StartArgs::default()
     };
-    assert_eq!(args().resolve_with_bolt().unwrap().2, None);
+    assert_eq!(args().resolve().unwrap().bolt, None);
     let text = "[bolt]\nbolt_listen = '127.0.0.1:1'\nbolt_advertise = 'localhost:2'";
     std::fs::write(file.path(), text).unwrap();
-    assert!((args().resolve().unwrap_err().to_string()).contains("does not serve Bolt"));
     let mut flags = args();
-    flags.connections.bolt.bolt_listen = Some("127.0.0.1:3".into());
-    let (config, _, bolt) = flags.resolve_with_bolt().unwrap();
-    let bolt = bolt.unwrap();
+    flags.bolt.bolt_listen = Some("127.0.0.1:3".into());
+    let config = flags.resolve().unwrap();
+    let bolt = config.bolt.unwrap();
     assert_eq!(
         (&*bolt.listen, bolt.advertise.as_deref()),
         ("127.0.0.1:3", Some("localhost:2"))

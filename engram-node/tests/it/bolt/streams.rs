@@ -1,10 +1,10 @@
 //! Results that are streamed: their size, slow readers, and the ways to end them.
 
 use engram_bolt::packstream::encode;
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
 use engram_cypher::{Map, Value};
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
+use engram_demo::harness::wait::until;
 
 use super::replies::MEMORY;
 use super::wire::{BEGIN, COMMIT, Node, PULL_ALL, PULL_ONE, RESET, Wire, run};

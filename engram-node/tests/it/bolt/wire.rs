@@ -6,10 +6,10 @@ use std::path::Path;
 
 use engram_bolt::handshake::MAGIC;
 use engram_bolt::packstream::{Reader, encode};
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
 use engram_cypher::Value;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::seams::os;
+use engram_demo::harness::processes::{Fate, LocalCluster};
 
 use crate::rig::LIMIT;
 

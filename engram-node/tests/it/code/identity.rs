@@ -4,7 +4,7 @@ use crate::shell::Shell;
 
 const PRELUDE: &str = r#"
     set -e; export XDG_CACHE_HOME=$PWD/cache GIT_CONFIG_GLOBAL=/dev/null
-    index() { engram code index --space s --no-embeddings "$@"; }
+    index() { engram code index --space s --embedder none "$@"; }
     tree() { mkdir -p $1; : >$1/__init__.py; echo "About $1" >$1/README.md; printf "def $2():\n    pass\n" >$1/main.py; }
     commit() { git -C $1 add .; git -C $1 -c user.name=test -c user.email=test@example.com commit -qm "$1"; }
 "#;

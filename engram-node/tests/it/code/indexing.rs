@@ -407,7 +407,7 @@ async fn odd_files_never_stop_a_run() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_indexes_and_explains_its_errors() {
     let tree = Tree::new(&SMALL).await;
-    let output = tree.engram(&["code", "index", ".", "--space", "repo", "--no-embeddings"]);
+    let output = tree.engram(&["code", "index", ".", "--space", "repo", "--embedder=none"]);
     let report: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     assert_eq!(

@@ -234,7 +234,7 @@ fn index_from(tree: &Tree, source: &str, more: &[&str]) -> Output {
         source,
         "--space",
         "repo",
-        "--no-embeddings",
+        "--embedder=none",
     ];
     tree.engram(&[&args, more].concat())
 }

@@ -47,7 +47,7 @@ struct Office {
     /// The bodies that the webhook has accepted.
     notices: mpsc::Receiver<Value>,
     /// Held open, so that commands start quickly.
-    _database: engram_node::local::Local,
+    _database: engram_node::Local,
     _runtime: Runtime,
     scratch: tempfile::TempDir,
 }
@@ -179,7 +179,7 @@ fn two_clones_go_from_a_conflict_to_a_notice_a_review_and_a_resolution() {
     fs::write(&own_hook, "#!/bin/sh\ntouch .git/ran\nexit 0\n").unwrap();
     fs::set_permissions(&own_hook, fs::Permissions::from_mode(0o755)).unwrap();
     for clone in ["one", "two"] {
-        office.run(clone, "code hooks install --space shop --no-embeddings", 0);
+        office.run(clone, "code hooks install --space shop --embedder none", 0);
         office.settle(clone);
     }
 
@@ -300,7 +300,7 @@ fn the_hooks_need_no_shell_on_the_path_and_see_tracked_files_that_are_ignored() 
         }
         directory
     };
-    let mut install = office.engram("one", "code hooks install --space shop --no-embeddings");
+    let mut install = office.engram("one", "code hooks install --space shop --embedder none");
     install.env("PATH", directory_of("bin", &["git"]));
     install.env("GIT_EXEC_PATH", directory_of("tools", &["sh", "nice"]));
     printed(&install.output().unwrap(), 0);
@@ -329,7 +329,7 @@ fn a_check_waits_for_a_webhook_that_limits_its_rate() {
         let text = format!("def check({branch}):\n    pass\n");
         office.commit("one", &[("auth.py", &text)]);
     }
-    let run = "code hooks run --space shop --no-embeddings --no-check a b";
+    let run = "code hooks run --space shop --embedder none --no-check a b";
     office.run("one", run, 0);
     office.run("one", "code hooks trust", 0);
     let check = |seconds: u32| {

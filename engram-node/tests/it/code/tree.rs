@@ -9,11 +9,12 @@ use axum::http::StatusCode;
 use axum::{Json, Router, routing::post};
 use engram_client::SpaceClient;
 use engram_client::types::{ExportRequest, Memory};
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_code::index::{CacheLocation, IndexOptions, Indexer, Report};
 use engram_code::schema::{self, label};
 use engram_core::storage::RocksOptions;
-use engram_node::local::Local;
-use engram_node::seams::{Seams, os};
+use engram_node::Local;
 use serde_json::{Value, json};
 
 /// Memories by id, and associations by `FROM RELATION TO`.

@@ -105,7 +105,7 @@ async fn the_command_prints_a_line_for_each_change_and_stops_on_a_signal() {
         "index",
         "--space",
         "repo",
-        "--no-embeddings",
+        "--embedder=none",
         "--watch",
     ]);
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use engram_client::Client;
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::wait::until;
-use engram_node::os;
+use engram_demo::harness::wait::until;
 use serde_json::{Value, json};
 
 use crate::conformance::{grpc, http};

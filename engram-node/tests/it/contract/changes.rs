@@ -22,6 +22,14 @@ pub struct Recorded {
 
 const CHANGES: &[Change] = &[
     Change {
+        changelog: "`--no-embeddings` is gone",
+        apply: |it| {
+            for word in it.words.iter_mut().filter(|it| *it == "--no-embeddings") {
+                *word = "--embedder=none".to_owned();
+            }
+        },
+    },
+    Change {
         changelog: "a quota of bytes also counts history",
         apply: |it| {
             if it.release == "0.2.0" && it.words[0] == "quota" {

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::seams::os;
+use engram_demo::harness::processes::{Fate, LocalCluster};
 use serde_json::Value;
 
 use crate::contract::CURRENT_BINARY;

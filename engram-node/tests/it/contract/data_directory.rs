@@ -8,17 +8,19 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use engram_client::{Client, types as v1};
+use engram_cluster::config::{Config, RaftOptions, StartArgs};
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::config::{Config, RaftOptions, StartArgs};
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
-use engram_node::server::{self, Server};
+use engram_demo::harness::wait::until;
+use engram_server::server::{self, Server};
 
-use crate::contract::{copy, frozen};
+use crate::contract::{CURRENT_BINARY, copy, frozen};
 
 const SPACE: &str = "kept";
 /// A node fills their directories of unique values, which count in the digest of the memories. The sessions read them.
@@ -53,6 +55,35 @@ async fn start(directory: &Path, join: Vec<String>) -> Server {
         ..config(directory, "127.0.0.1:0", join)
     })
     .await
+}
+
+/// Starts a node on an old directory again and again, and kills it at a random moment after each step of the conversion
+/// has begun.
+pub fn kill_conversions(directory: &Path, options: &[&str]) {
+    let mut steps_seen = 0;
+    for step in 1..=4 {
+        let mut command = Command::new(CURRENT_BINARY);
+        command
+            .arg("start")
+            .arg("--data-dir")
+            .arg(directory)
+            .args(options);
+        for port in ["--listen", "--peer-listen", "--http-listen"] {
+            command.args([port, "127.0.0.1:0"]);
+        }
+        let mut node = command.stderr(Stdio::piped()).spawn().expect("it starts");
+        let mut log = BufReader::new(node.stderr.take().expect("a pipe")).lines();
+        let begun = format!("step {step} of 4");
+        let last = (log.by_ref().map_while(Result::ok))
+            .find(|it| it.contains(&begun) || it.contains("the node serves"));
+        let micros = rand::random_range(0..1_500);
+        std::thread::sleep(Duration::from_micros(micros));
+        node.kill().expect("killed");
+        node.wait().expect("it has ended");
+        println!("killed {micros} µs after {last:?}");
+        steps_seen += usize::from(last.expect("a line of the log").contains(&begun));
+    }
+    assert!(steps_seen > 0, "no conversion has shown its progress");
 }
 
 pub async fn start_with(config: Config) -> Server {
@@ -151,6 +182,7 @@ async fn what_earlier_releases_wrote_is_read() {
     for release in frozen::releases() {
         let directories = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
         copy(&release.join("node"), directories[0].path());
+        kill_conversions(directories[0].path(), &["--fold-after-seconds=4294967295"]);
         let first = start(directories[0].path(), Vec::new()).await;
         let client = client(&first);
         let wanted = fs::read_to_string(release.join("digests")).expect("digests");

@@ -7,10 +7,10 @@ use std::net::UdpSocket;
 use std::path::Path;
 
 use engram_client::Client;
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
-use engram_node::server;
+use engram_demo::harness::wait::until;
+use engram_server::server;
 use futures::future::join_all;
 use serde_json::json;
 

@@ -5,15 +5,16 @@
 
 use std::path::Path;
 
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
 use engram_core::types::Release;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::seams::os;
+use engram_demo::harness::processes::{Fate, LocalCluster};
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::contract::changes::{self, Recorded};
 use crate::contract::command_line::{CommandLine, difference};
+use crate::contract::data_directory::kill_conversions;
 use crate::contract::{CURRENT_BINARY, VERSION, copy, frozen, read};
 
 #[derive(Deserialize)]
@@ -60,6 +61,7 @@ async fn repeat(release: &Path, session: Session) {
     let mut cluster = cluster.with_options(&options);
     if matches!(session, Session::Node | Session::Tenants) {
         copy(&files.join("node"), cluster.data_dir(0));
+        kill_conversions(cluster.data_dir(0), &options);
     }
     cluster.start().await.expect("the node starts");
 
@@ -189,4 +191,20 @@ fn a_directory_of_0_4_has_the_rules_of_0_5_at_once_and_lists_what_breaks_them() 
     let list = "CALL engram.duplicates() YIELD scope, first, second RETURN scope, first, second";
     let listed: Value = serde_json::from_slice(&engram(&["query", "scoped", list]).1).unwrap();
     assert_eq!(listed["rows"], serde_json::json!([["bob", "k1", "k2"]]));
+}
+
+#[test]
+fn a_local_command_says_once_that_it_has_upgraded_the_directory() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    copy(&frozen::release("0.4.0").join("node"), scratch.path());
+    let says_so = || {
+        let mut command = std::process::Command::new(CURRENT_BINARY);
+        let list = command
+            .args(["space", "list", "--output", "table", "--local"])
+            .arg(scratch.path());
+        let output = list.output().expect("it runs");
+        assert!(output.status.success());
+        String::from_utf8_lossy(&output.stderr).contains("the data directory is upgraded")
+    };
+    assert_eq!([says_so(), says_so()], [true, false]);
 }

@@ -1,9 +1,9 @@
 //! Algorithms whose shards are on several nodes: other states than the present one, memory, and conflicts.
 
 use engram_client::SpaceClient;
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::wait::until;
-use engram_node::os;
+use engram_demo::harness::wait::until;
 use serde_json::{Value, json};
 
 use super::support::Ask;

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use engram_api::tokens::{self, Role};
 use engram_client::{Client, Query, SpaceClient, types as v1};
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::os;
-use engram_node::security::{Role, tokens};
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -372,8 +372,21 @@ async fn on_three_nodes() {
     );
     let facts = create(&cluster.root, "facts", 3, 1).await;
     Box::pin(conflicts::relationships_are_found_by_value(&facts)).await;
+    let hubs = create(&cluster.root, "hubs", 3, 1).await;
+    Box::pin(conflicts::a_deletion_conflicts_only_at_its_node(&hubs)).await;
     Box::pin(a_key_leaves_transactions_to_others(cluster)).await;
     Box::pin(a_scan_needs_no_memory_for_what_it_has_read(cluster)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ids_and_large_schemas_on_three_nodes() {
+    let cluster = Cluster::start().await;
+    for name in ["ids", "schema"] {
+        create(&cluster.root, name, 4, 1).await;
+    }
+    let doors = |name| cluster.doors(name, ROOT_TOKEN);
+    super::ids::twins_are_told_apart_through_every_door(&doors("ids")).await;
+    super::large_schemas::a_change_through_one_door_holds_through_all(&doors("schema")).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,8 +3,8 @@
 //! `PROFILE` takes no shortcut of the executor, and uses one thread.
 
 use engram_client::{SpaceClient, types as v1};
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
+use engram_cluster::os;
+use engram_demo::harness::wait::until;
 use rand::prelude::*;
 use serde_json::{Value, json};
 

@@ -122,6 +122,58 @@ pub async fn relationships_are_found_by_value(space: &SpaceClient) {
     assert_eq!(wrong, [""; 0]);
 }
 
+/// The space must be empty.
+pub async fn a_deletion_conflicts_only_at_its_node(space: &SpaceClient) {
+    let graph = "CREATE (hub:Hub) WITH hub UNWIND range(1, 6) AS n
+        CREATE (hub)-[:HAS]->(:Item {n: n})-[:IN]->(hub)";
+    space.run(graph).await;
+    let deletion: Case<'_> = (
+        &[MANY_READS, "MATCH (hub:Hub) DETACH DELETE hub"],
+        &[
+            "MATCH (hub:Hub) CREATE (hub)-[:NEW]->()",
+            "MATCH (hub:Hub) CREATE (hub)<-[:NEW]-()",
+            "MATCH (:Item {n: 1})<-[r]-() DELETE r",
+            "MATCH (:Item {n: 2})-[r]->() DELETE r",
+            "MATCH (item:Item {n: 3}) DETACH DELETE item",
+        ],
+        &[
+            LOG,
+            EDIT_LOG,
+            OTHER_EDGE,
+            "MATCH (item:Item) SET item.seen = true",
+        ],
+    );
+    let mut wrong = wrong_outcomes(space, deletion).await;
+    assert_eq!(space.one("MATCH ()-[r]->() RETURN count(r)").await, 1);
+
+    // Some of these missing ends belong to the partition of their source, and some to another.
+    for n in 0..6 {
+        let (source, end) = (format!("source{n}"), format!("end{n}"));
+        space.run(&format!("CREATE ({{_id: '{source}'}})")).await;
+        associate(space, edge(&source, "HAS", &end), 1.0).await;
+        let delete = format!("MATCH (n {{_id: '{source}'}}) DELETE n");
+        let transaction = space.begin().await.unwrap();
+        transaction.run(MANY_READS).await;
+        transaction.run(&delete).await;
+        space.run(&format!("CREATE ({{_id: '{end}'}})")).await;
+        let code = transaction.commit().await.err().map(|it| it.code);
+        if code.as_deref() != Some("TRANSACTION_CONFLICT") {
+            wrong.push(format!("{delete}, then its missing end: {code:?}"));
+        }
+    }
+    assert_eq!(wrong, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deletion_with_many_reads_lets_other_nodes_change() {
+    let node = Node::open().await;
+    for partitions in [1, 3] {
+        let space = create(&node, &format!("s{partitions}"), partitions, 1).await;
+        a_deletion_conflicts_only_at_its_node(&space).await;
+    }
+    node.close().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_conflicts_only_with_writes_to_what_it_has_read() {
     let node = Node::open().await;

@@ -127,19 +127,19 @@ async fn a_backup_reads_its_snapshot_and_no_other() {
     let other = create(&node, "other", 2, 1).await;
     let partitions = node.partitions(Some("s")).await.unwrap();
     count(&space, 0).await;
-    let snapshot = space.backup_snapshot(partitions[0].id).await.unwrap();
+    let snapshot = space.backup_snapshot().await.unwrap();
     for number in 1..RECORDS {
         count(&space, number).await;
     }
 
     let foreign = node.partitions(Some("other")).await.unwrap()[0].id;
-    let stream = other.back_up_at(snapshot.as_ref(), foreign, Default::default());
+    let stream = other.back_up(snapshot.as_ref(), foreign, Default::default());
     let error = stream.await.unwrap().next().await.unwrap_err();
     assert_eq!(error.kind, ErrorKind::Unavailable, "{error}");
 
     let mut memories = 0;
     for partition in &partitions {
-        let stream = space.back_up_at(snapshot.as_ref(), partition.id, Default::default());
+        let stream = space.back_up(snapshot.as_ref(), partition.id, Default::default());
         let mut stream = stream.await.unwrap();
         while let Some(event) = stream.next().await.unwrap() {
             if let Some(Event::Done(done)) = event.event {

@@ -1,13 +1,24 @@
 //! A large first import is loaded directly, and leaves what the log would.
 
 use std::fmt::Write as _;
+use std::sync::Mutex;
 
+use engram_client::{Records, SpaceClient, types as v1};
 use engram_core::load::LOAD_SEQUENCE;
 use engram_core::rows::{EdgeRow, MemoryRow, PackedProperties, PackedRow};
+use engram_core::transaction::SCHEMA_LABEL;
 use engram_core::types::Value::Integer;
+use engram_import_export::bulk::ends::EndsRule;
+use engram_import_export::bulk::input::Input;
+use engram_import_export::bulk::load::{IN_FLIGHT_DEFAULT, Loader, OnError, Rules};
+use engram_import_export::bulk::rejects::Rejects;
+use engram_import_export::formats::jsonl::Embeddings;
+use engram_import_export::formats::source::Source;
+use engram_node::cli::progress::Progress;
 use serde_json::{Value, json};
 
 use crate::db::Db;
+use crate::load::held;
 use crate::rig::rig;
 use crate::shell::Shell;
 use crate::text::provider::Provider;
@@ -112,6 +123,100 @@ fn a_repeated_memory_falls_back_before_any_table_is_written() {
     assert!(!was_direct(&shell, "s"));
 }
 
+#[test]
+fn a_row_that_only_the_node_rejects_keeps_its_line() {
+    let shell = with_files(&format!("x,{SCHEMA_LABEL},1\n"));
+    shell.json(0, "engram space create s --partitions 1");
+    let report = import(&shell, "s").1;
+    let lines = report
+        .lines()
+        .map(|it| it.parse::<Value>().unwrap()["line"].take());
+    assert_eq!(Vec::from_iter(lines), [NODES + 2, 4 * NODES + 3]);
+    assert_eq!(rows(&shell, "s", COUNT), json!([[4 * NODES + 1]]));
+}
+
+/// The space into which the loader's progress bar writes a memory, once the import has reached its associations.
+static GUEST: Mutex<Option<SpaceClient>> = Mutex::new(None);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_records_of_a_partition_that_gets_a_writer_meanwhile_take_the_log_once() {
+    let rig = rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    db.run("space create s --partitions 3");
+    let (mut memories, mut edges) = (String::new(), String::from("nonsense\n"));
+    for n in 0..NODES {
+        writeln!(memories, r#"{{"id":"n{n}"}}"#).unwrap();
+        for step in [1, 1, 2, 3] {
+            let to = n + step;
+            writeln!(edges, r#"{{"from":"n{n}","to":"n{to}","relation":"r"}}"#).unwrap();
+        }
+    }
+    db.write("m", memories);
+    db.write("e", edges);
+    let mut edges = Input::edges(Source::open(&db.at("e")).unwrap());
+    edges.source.creates_ends = true;
+    let inputs = vec![
+        Input::memories(Source::open(&db.at("m")).unwrap(), None),
+        edges,
+    ];
+    let space = rig.client.space("s");
+    *GUEST.lock().unwrap() = Some(space.clone());
+    let loader = Loader {
+        space: space.clone(),
+        embeddings: Embeddings::new(0, v1::Metric::Cosine),
+        on_error: OnError::Skip,
+        in_flight: IN_FLIGHT_DEFAULT,
+        progress: |what, total| {
+            if let Some(space) = GUEST.lock().unwrap().take_if(|_| what == "edges") {
+                let runtime = tokio::runtime::Handle::current();
+                let write = || {
+                    runtime
+                        .block_on(space.remember(v1::Memory::default()))
+                        .is_ok()
+                };
+                assert!(tokio::task::block_in_place(write));
+            }
+            Progress::Hidden.bars()(what, total)
+        },
+        seams: rig.seams.clone(),
+    };
+    let rules = Rules {
+        missing_ends: EndsRule::Count,
+        ..Rules::default()
+    };
+    let mut rejects = Rejects::new(db.at("rejected"));
+    let (loaded, findings) = Box::pin(loader.load(inputs, &rules, &mut rejects))
+        .await
+        .unwrap();
+    let counts = [
+        loaded.memories,
+        loaded.edges,
+        findings.ends_created,
+        rejects.count(),
+    ];
+    assert_eq!(counts, [NODES + 3, 4 * NODES, 3, 1].map(|it| it as u64));
+
+    let request = v1::ExportRequest {
+        memories: true,
+        edges: true,
+        ..Default::default()
+    };
+    let mut export = Box::pin(space.export(request)).await.unwrap();
+    let (mut were_loaded, mut evidence) = ([0, 0], 0.0);
+    while let Some(batch) = export.next().await.unwrap() {
+        for memory in &batch.memories {
+            were_loaded[usize::from(memory.version == LOAD_SEQUENCE.0)] += 1;
+        }
+        evidence += batch.edges.iter().map(|it| it.stored().1).sum::<f64>();
+    }
+    assert!(
+        were_loaded.iter().all(|it| *it > NODES / 4),
+        "{were_loaded:?}"
+    );
+    assert_eq!(were_loaded[0] + were_loaded[1], NODES + 4);
+    assert_eq!(evidence, 4.0 * NODES as f64);
+}
+
 /// The same few records, packed and as the two files of an import.
 fn few_records() -> (Vec<u8>, [String; 2]) {
     let (mut packed, mut memories, mut edges) = (Vec::new(), String::new(), String::new());
@@ -173,10 +278,10 @@ async fn texts_and_embeddings_are_found_and_reach_a_device_and_a_backup() {
     }
     let (packed, [memories, edges]) = few_records();
     let space = rig.client.space("direct");
-    let mut load = space.direct_import([1; 16], 0).await.unwrap();
-    load.send_packed(packed).await.unwrap();
-    let done = load.finish(|_| {}).await.unwrap();
-    assert_eq!((done.memories, done.edges), (12, 12));
+    let mut load = held(&space, 1).await.unwrap();
+    let report = load.store(Records::Rows(packed.into())).await.unwrap();
+    assert_eq!((report.memories, report.edges), (12, 12));
+    load.commit(|_| {}).await.unwrap();
     db.write("m.jsonl", memories);
     db.write("e.jsonl", edges);
     db.run(
@@ -221,14 +326,13 @@ async fn a_space_with_an_embedder_takes_a_load_unless_it_would_have_to_embed() {
             };
             PackedRow::Memory(row).pack(&mut packed);
         }
-        let mut load = space.direct_import(rig.seams.random_id(), 0).await.unwrap();
-        let done = match load.send_packed(packed).await {
-            Ok(()) => load.finish(|_| {}).await,
-            Err(error) => Err(error),
-        };
-        let found = done
-            .map(|it| it.memories)
-            .map_err(|it| it.code == "NOT_FRESH");
+        let mut load = held(&space, 1).await.unwrap();
+        load.send_records(Records::Rows(packed.into()))
+            .await
+            .unwrap();
+        let done = load.commit(|_| {}).await;
+        let found = done.map(|_| load.stored());
+        let found = found.map_err(|it| it.code == "LOAD_DECLINED");
         assert_eq!(found, stored.ok_or(true));
     }
     assert!(provider.billed().is_empty());

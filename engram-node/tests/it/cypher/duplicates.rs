@@ -179,18 +179,16 @@ async fn a_sync_tells_of_duplicates_and_so_does_whatever_copies_them() {
     assert!(synced(&device, &hub).await.duplicates.is_empty());
     device.close().await;
 
-    hub.create("loaded").await;
-    let line = "import loaded --bulk out/memories-without-embedding.jsonl out/schemas.jsonl";
     let revert = format!("revert s --to {cursor}");
-    for (line, exit, code) in [
-        (line, 1, "CONSTRAINT_BROKEN"),
-        (revert.as_str(), 4, "CONSTRAINT_VIOLATED"),
-    ] {
-        let error = tokio::task::block_in_place(|| hub.db.error(line, exit));
-        assert_eq!(error["code"], code, "{error}");
-        let message = error["message"].as_str().unwrap();
-        assert!(message.contains(BROKEN), "{error}");
-    }
+    let error = tokio::task::block_in_place(|| hub.db.error(&revert, 4));
+    assert_eq!(error["code"], "CONSTRAINT_VIOLATED", "{error}");
+    assert!(
+        error["message"].as_str().unwrap().contains(BROKEN),
+        "{error}"
+    );
+    let line = "import loaded --create out/memories-without-embedding.jsonl out/schemas.jsonl";
+    let warnings = answer(&hub, line, 1)["warnings"].take();
+    assert_eq!(warnings, json!([BROKEN]));
     assert_eq!(space.rows(listed).await, json!([]));
     let imported = answer(&hub, "import copy --create --from out", 1);
     assert_eq!(imported["warnings"], json!([BROKEN]));
@@ -208,12 +206,7 @@ async fn a_space_with_a_constraint_takes_no_bulk_load() {
     let node = Node::open().await;
     let space = node.create("s").await;
     space.run(UNIQUE).await;
-    run_all(&node.create("other").await, &[A, B]).await;
-    node.command("export other --output-dir out --format jsonl");
-    let line = "import s --bulk out/memories-without-embedding.jsonl";
-    let error = tokio::task::block_in_place(|| node.db.error(line, 4));
-    assert_eq!(error["code"], "NOT_FRESH");
-    assert_eq!(space.one("MATCH (n) RETURN count(n)").await, 0);
+    assert!(crate::load::held(&space, 1).await.is_none());
     node.close().await;
 }
 

@@ -1,9 +1,9 @@
 //! Pages with enough rows to use mirrors, and to leave grouping to the statement's node, under the usual limits.
 
 use engram_client::SpaceClient;
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::wait::until;
-use engram_node::os;
+use engram_demo::harness::wait::until;
 
 use super::support::Ask as _;
 use crate::rig::LIMIT;

@@ -59,7 +59,7 @@ async fn what_is_too_large_is_refused_as_a_whole() {
             "the result has more",
         ),
         (
-            format!("{text} UNWIND range(1, 70) AS n CREATE ({{x: text}})"),
+            format!("{text} UNWIND range(1, 4200) AS n CREATE ({{x: text}})"),
             "in the log",
         ),
         (
@@ -79,7 +79,7 @@ async fn what_is_too_large_is_refused_as_a_whole() {
             "nested",
         ),
         (
-            "UNWIND range(0, 100000) AS n CREATE ()".into(),
+            "UNWIND range(0, 2000000) AS n CREATE ()".into(),
             "IN TRANSACTIONS",
         ),
     ] {
@@ -96,5 +96,35 @@ async fn what_is_too_large_is_refused_as_a_whole() {
         .run("UNWIND range(1, 2000) AS n CREATE ()-[:R]->()")
         .await;
     assert_eq!(space.one("MATCH ()-->() RETURN count(*)").await, 2000);
+    node.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transaction_beyond_one_log_entry_commits_whole_or_not_at_all() {
+    let node = Node::open().await;
+    node.create("s").await;
+    let space = node.with_deadline(Duration::from_secs(60)).space("s");
+    let text = "WITH reduce(text = 'x', n IN range(1, 17) | text + text) AS text";
+    space.run("CREATE (:Small {x: 'x'})").await;
+    // Only the partition sees that the last piece makes this node too large.
+    let wide = format!("{text} UNWIND range(1, 200) AS n CREATE (:Wide {{x: text}})");
+    let grown = format!("{text} MATCH (n:Small) SET n.y = text");
+    space.run(&grown).await;
+    let refused = format!("{wide} WITH DISTINCT text MATCH (n:Small) SET n.z = text");
+    assert_eq!(space.error(&refused).await.outcome, Outcome::NotApplied);
+    assert_eq!(space.one("MATCH (n:Wide) RETURN count(n)").await, 0);
+    space.run(&wide).await;
+    assert_eq!(
+        space.one("MATCH (n:Wide) RETURN sum(size(n.x))").await,
+        200 << 17
+    );
+
+    let spokes =
+        "MATCH (a:Wide), (b:Wide) WITH b LIMIT 33000 MATCH (hub:Small) CREATE (hub)-[:R]->(b)";
+    space.run(spokes).await;
+    assert_eq!(space.one("MATCH ()-->() RETURN count(*)").await, 33_000);
+    space.run("MATCH (hub:Small) DETACH DELETE hub").await;
+    space.run("CREATE (:Small)").await;
+    assert_eq!(space.one("MATCH ()-->() RETURN count(*)").await, 0);
     node.close().await;
 }

@@ -206,7 +206,12 @@ fn a_merge_and_an_import_with_times_are_checked_for_required_properties() {
 async fn a_space_with_the_ids_of_0_3_keeps_them_in_a_branch_and_a_restored_copy() {
     let shell = Shell::new().await;
     shell.json(0, "engram space create s --replicas 1");
-    shell.client().space("s").keep_long_ids().await.unwrap();
+    shell
+        .client()
+        .space("s")
+        .keep_ids(false, &[])
+        .await
+        .unwrap();
     rows(&shell, r#"CREATE ({_id: "a"})"#);
     let copies = "engram backup create saved && engram restore saved --space s --as copy";
     shell.says(0, &format!("{copies} && engram branch create s b"), "s@b");

@@ -38,7 +38,6 @@ async fn a_write_leaves_the_other_properties_as_they_were_stored() {
     space.run("MATCH (n) SET n:M, n.added = 1").await;
     space.run("MATCH (n) REMOVE n.added").await;
     let after = space.get("m").await.unwrap().expect("a memory");
-    assert_eq!(after.values, before.values);
     assert_eq!(after.properties, before.properties);
     node.close().await;
 }

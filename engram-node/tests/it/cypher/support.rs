@@ -6,7 +6,7 @@ use engram_client::{
     Client, Error, Query, Registration, SpaceClient, SyncReport, Transaction, plain_json,
     types as v1,
 };
-use engram_node::local::Local;
+use engram_node::Local;
 use serde_json::Value;
 
 use crate::db::Db;
@@ -141,7 +141,7 @@ pub fn memory(id: &str, labels: &[&str], properties: Value) -> v1::Memory {
     v1::Memory {
         id: id.into(),
         labels: labels.iter().map(|&it| it.to_owned()).collect(),
-        values: (properties.into_iter().map(|(key, it)| (key, it.into()))).collect(),
+        properties: (properties.into_iter().map(|(key, it)| (key, it.into()))).collect(),
         ..Default::default()
     }
 }
@@ -182,12 +182,12 @@ pub async fn listed(space: &SpaceClient, filter: &str) -> Vec<String> {
 
 /// The ids that a search by keywords finds.
 pub async fn found(space: &SpaceClient, words: &str) -> Vec<String> {
-    let request = v1::RetrievalRequest {
+    let request = v1::SearchRequest {
         query: words.into(),
         mode: v1::SearchMode::Keyword.into(),
         ..Default::default()
     };
-    let hits = space.retrieve(request).await.expect("hits").hits;
+    let hits = space.search(request).await.expect("hits").hits;
     hits.into_iter().map(|it| it.id).collect()
 }
 

@@ -45,7 +45,10 @@ async fn fields_are_the_parts_of_a_memory() {
     let a = space.get("a").await.unwrap().expect("a memory");
     assert_eq!((&*a.content, a.confidence), ("a red kite", Some(0.5)));
     assert_eq!(a.expires_at_millis, Some(32_472_144_000_000));
-    assert_eq!(a.values["day"].to_json(), json!({"$date": "2024-02-29"}));
+    assert_eq!(
+        a.properties["day"].to_json(),
+        json!({"$date": "2024-02-29"})
+    );
     assert_eq!(found(&space, "kites").await, ["a"]);
     assert_eq!(nearest(&space, vec![0.1, 1.0]).await, ["b", "a"]);
     assert_eq!(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_client::SpaceClient;
-use engram_node::seams::Seams;
+use engram_cluster::seams::Seams;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 

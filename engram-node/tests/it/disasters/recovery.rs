@@ -94,7 +94,11 @@ async fn one_of_three_nodes_keeps_all_that_it_had_and_grows_back() {
         (&json!(false), 2)
     );
     assert_eq!(states(&planned, "bank"), ["may-lack-writes"; 4]);
+    let copy = (rig.cluster.data_dir(2)).join("snapshots/0000000000000000-1.converted");
+    std::fs::create_dir_all(copy.parent().unwrap()).unwrap();
+    std::fs::write(&copy, "of the old cluster").unwrap();
     let report = db.json(&recover(&rig, &[2], "--yes"));
+    assert!(!copy.exists(), "a killed conversion's snapshot stays");
     assert!(report["applied"] == true && report["transactions"] == planned["transactions"]);
     assert_eq!(db.json(&recover(&rig, &[2], "--yes"))["applied"], false);
 

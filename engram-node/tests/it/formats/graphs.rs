@@ -80,11 +80,11 @@ async fn an_edge_list_creates_only_the_ends_that_are_missing() {
     assert_eq!(shell.edges("s").await, edges);
 
     assert_eq!(
-        counts(&shell.json(0, "engram import bulk --create --bulk r=e m")),
-        [3, 2, 0]
+        counts(&shell.json(0, "engram import both --create r=e m")),
+        [3, 3, 0]
     );
-    assert_eq!(shell.memories("bulk").await, shell.memories("s").await);
-    assert_eq!(shell.edges("bulk").await, edges);
+    assert_eq!(shell.memories("both").await, shell.memories("s").await);
+    assert_eq!(shell.edges("both").await, edges);
     assert_eq!(
         counts(&shell.json(1, "engram import strict --create --require-ends e m")),
         [1, 0, 3]

@@ -1,6 +1,6 @@
 //! CSV and TSV as people save them.
 
-use engram_node::cli::bulk::lines::LINE_BYTES_MAX;
+use engram_import_export::formats::lines::LINE_BYTES_MAX;
 use serde_json::json;
 
 use crate::formats::{Shell, counts};

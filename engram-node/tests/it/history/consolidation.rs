@@ -287,7 +287,7 @@ pub fn a_purge_reaches_semantic_memories_and_their_branches(db: &Db) {
 fn a_purge_leaves_no_trace_in_the_store() {
     let db = Db::local();
     let traces = || {
-        let disk = engram_node::os::seams(RocksOptions::default()).disk;
+        let disk = engram_cluster::os::seams(RocksOptions::default()).disk;
         let store = disk.open_store(&db.at("data/store")).expect("it opens");
         let scan = |family| store.scan(family, &[], &[u8::MAX; 64], Order::Ascending);
         let records = Family::ALL.into_iter().flat_map(scan);

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use engram_client::types::node::Liveness::Alive;
 use engram_client::{Client, types as v1};
-use engram_node::harness::ledger::Writers;
+use engram_demo::harness::ledger::Writers;
 use serde_json::Value;
 
 use crate::history::feed::watched;

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use engram_cluster::config::StartArgs;
+use engram_cluster::os;
+use engram_cluster::seams::Clock;
 use engram_core::storage::RocksOptions;
-use engram_node::config::StartArgs;
-use engram_node::seams::{Clock, os};
-use engram_node::security::issue::{self, Issued, Validity};
-use engram_node::server;
+use engram_server::security::issue::{self, Issued, Validity};
+use engram_server::server;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Identity};
 
 use crate::hosts::{Node, http_get, run, start, text, wait};

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use engram_cluster::config::StartArgs;
+use engram_cluster::os;
 use engram_core::storage::{Batch, Durability, Family, RocksOptions};
-use engram_node::config::StartArgs;
-use engram_node::seams::os;
-use engram_node::server;
+use engram_server::server;
 
 use crate::hosts::{run, start};
 

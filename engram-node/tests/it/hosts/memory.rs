@@ -1,8 +1,9 @@
 //! Loads on a node with little memory.
 
-use engram_client::{Client, Error, types as v1};
+use engram_client::{Client, Error, Outcome, types as v1};
 
-use crate::hosts::{Node, run, wait};
+use crate::hosts::{Node, run};
+use crate::load::held;
 
 /// The smallest limit leaves 16 MiB for data.
 async fn small_node(space: &str) -> (Node, Client) {
@@ -14,39 +15,42 @@ async fn small_node(space: &str) -> (Node, Client) {
     (node, client.build().unwrap())
 }
 
-async fn bulk_load(client: &Client, id: u8, mebibytes: usize) -> Result<u64, Error> {
-    let mut load = client.space("s").bulk_load([id; 16]).await?;
-    for part in 0..mebibytes {
-        let memory = |row| v1::Memory {
-            id: format!("{part}-{row}"),
-            content: "x".repeat(16 << 10),
-            ..Default::default()
-        };
-        load.send((0..64).map(memory).collect(), Vec::new()).await?;
-    }
-    Ok(load.finish(|_| {}).await?.memories)
-}
-
 #[tokio::test]
-async fn a_bulk_load_spills_its_rows_and_is_refused_only_if_its_indexes_would_not_fit() {
+async fn a_bulk_load_spills_its_rows_and_is_declined_only_if_its_indexes_would_not_fit() {
     let (node, client) = small_node("--dimension 2 --partitions 8").await;
+    let space = client.space("s");
     let named = |row: u32| v1::Memory {
         id: format!("{row:0>500}"),
         ..Default::default()
     };
     let too_large = async {
-        let mut load = client.space("s").bulk_load([1; 16]).await?;
+        let mut load = held(&space, 1).await.unwrap();
         for first in (0..32_000).step_by(2_000) {
             load.send((first..first + 2_000).map(named).collect(), Vec::new())
                 .await?;
         }
-        load.finish(|_| {}).await
+        load.commit(|_| {}).await
     };
+    let error: Error = Box::pin(too_large).await.unwrap_err();
     assert_eq!(
-        Box::pin(too_large).await.unwrap_err().code,
-        "LOAD_TOO_LARGE"
+        (&*error.code, error.outcome),
+        ("LOAD_DECLINED", Outcome::NotApplied)
     );
-    assert_eq!(bulk_load(&client, 2, 24).await.unwrap(), 24 * 64);
+    assert!(error.message.contains("bytes of memory"), "{error}");
+
+    let mut load = held(&space, 2).await.unwrap();
+    for part in 0..24 {
+        let memory = |row| v1::Memory {
+            id: format!("{part}-{row}"),
+            content: "x".repeat(16 << 10),
+            ..Default::default()
+        };
+        load.send((0..64).map(memory).collect(), Vec::new())
+            .await
+            .unwrap();
+    }
+    load.commit(|_| {}).await.unwrap();
+    assert_eq!(crate::load::memories(&space).await, 24 * 64);
     assert!(
         node.log().contains("store_bytes=33554432"),
         "{}",
@@ -55,28 +59,23 @@ async fn a_bulk_load_spills_its_rows_and_is_refused_only_if_its_indexes_would_no
 }
 
 #[tokio::test]
-async fn concurrent_bulk_loads_are_refused_until_the_first_has_ended() {
+async fn other_imports_take_the_log_until_a_bulk_load_has_ended() {
     let (node, client) = small_node("--dimension 2 --partitions 8").await;
-    let mut first = client.space("s").bulk_load([1; 16]).await.unwrap();
+    run(&mut node.command("space create other --replicas 1 --dimension 2"))
+        .await
+        .ok();
+    let (space, other) = (client.space("s"), client.space("other"));
+    let mut first = held(&space, 1).await.unwrap();
     let memory = v1::Memory {
         id: "first".into(),
         ..Default::default()
     };
     first.send(vec![memory], Vec::new()).await.unwrap();
-    let has_rows = async || {
-        let rows = node.metric("engram_bulk_load_rows_total").await;
-        rows.filter(|it| *it > 0.0)
-    };
-    wait("the first load did not begin", has_rows).await;
-
-    let others = futures::future::join_all((2..=3).map(|id| bulk_load(&client, id, 24))).await;
-    for other in others {
-        assert_eq!(other.unwrap_err().code, "TOO_MANY_REQUESTS");
-    }
-    assert_eq!(first.finish(|_| {}).await.unwrap().memories, 1);
-    // The next load is admitted, and finds the space filled.
-    let next = bulk_load(&client, 4, 1).await;
-    assert_eq!(next.unwrap_err().code, "NOT_FRESH");
+    assert!(held(&other, 2).await.is_none());
+    first.commit(|_| {}).await.unwrap();
+    assert_eq!(node.metric("engram_bulk_load_rows_total").await, Some(1.0));
+    assert!(held(&space, 3).await.is_none(), "the space is filled");
+    assert!(held(&other, 4).await.is_some());
 }
 
 #[tokio::test]
@@ -150,7 +149,7 @@ async fn an_import_outgrows_the_budget_and_is_refused_only_while_no_checkpoint_c
 #[tokio::test]
 async fn the_limit_is_detected_without_an_option() {
     let node = Node::start(&[]).await;
-    let limit = engram_node::memory::detect_limit(|path| std::fs::read_to_string(path).ok());
+    let limit = engram_cluster::memory::detect_limit(|path| std::fs::read_to_string(path).ok());
     let budget = node
         .metric("engram_memory_data_budget_bytes")
         .await

@@ -13,9 +13,9 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
+use engram_demo::harness::wait::until;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};

@@ -15,6 +15,11 @@ fn a_new_space_has_the_codes_of_its_dimension_unless_it_names_others() {
     for (name, options, expected) in [
         ("wide", "--dimension 256", json!("int4")),
         ("narrow", "--dimension 255", json!("f32")),
+        (
+            "chosen",
+            "--dimension 255 --quantization int4",
+            json!("int4"),
+        ),
         ("l2", "--dimension 256 --metric l2", json!("f32")),
         ("full", "--dimension 256 --quantization none", json!("f32")),
         (
@@ -90,8 +95,9 @@ async fn a_switch_changes_no_score_of_a_space_its_branch_or_its_past() {
     let expected = answers();
     assert_eq!(expected[0].as_array().map(Vec::len), Some(10));
     for (space, codes) in [("s", "f32"), ("s@idea", "int8-on-disk"), ("s", "int4")] {
+        let flag = if codes == "f32" { "none" } else { codes };
         let done = json!({ "codes": codes, "partitions_switching": 0 });
-        assert_eq!(dir.json(&["reindex", space, "--codes", codes]), done);
+        assert_eq!(dir.json(&["reindex", space, "--quantization", flag]), done);
         assert_eq!(answers(), expected, "{codes}");
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use engram_client::{Client, Outcome, types as v1};
-use engram_node::local::{Local, SOCKET_FILE};
+use engram_server::local::{Local, SOCKET_FILE};
 
 use crate::local::{Dir, answer, files_below};
 

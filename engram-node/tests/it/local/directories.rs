@@ -7,7 +7,7 @@ use engram_client::types as v1;
 use engram_core::storage::{
     Batch, Durability, Family, Reader as _, RocksOptions, RocksStorage, Storage as _,
 };
-use engram_node::local::{OpenError, OpenOptions, SOCKET_FILE};
+use engram_server::local::{OpenError, OpenOptions, SOCKET_FILE};
 use serde_json::json;
 
 use crate::local::{Dir, answer, eventually, files_below};

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Child;
 
 use engram_client::types as v1;
-use engram_node::local::SOCKET_FILE;
+use engram_server::local::SOCKET_FILE;
 
 use crate::local::{Dir, LIMIT, answer, eventually};
 
@@ -143,8 +143,7 @@ async fn a_holder_has_no_network_socket() {
 async fn a_served_directory_asks_for_the_nodes_tokens() {
     let (dir, cluster) = Dir::of_cluster(1);
     let tokens = dir.beside("tokens");
-    let line =
-        engram_node::security::tokens::line("root", engram_node::security::Role::Admin, "secret");
+    let line = engram_api::tokens::line("root", engram_api::tokens::Role::Admin, "secret");
     fs::write(&tokens, line).expect("written");
     let mut cluster = cluster.with_options(&["--token-file", &tokens, "--insecure"]);
     cluster.start().await.expect("it starts");

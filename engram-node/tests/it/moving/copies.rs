@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engram_node::security::issue::{self, Validity};
+use engram_server::security::issue::{self, Validity};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 

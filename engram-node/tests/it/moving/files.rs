@@ -175,7 +175,7 @@ async fn tables_that_are_numbered_alike_do_not_replace_each_other() {
         "{\"id\":\"1\"}\n{\"id\":\"1\",\"content\":\"x\"}\n",
     );
     shell.json(0, "engram space create s --partitions 4");
-    for options in ["", "--replace", "--bulk", "--dry-run"] {
+    for options in ["", "--replace", "--dry-run"] {
         let import = format!("engram import s Person=people City=cities {options}");
         shell.says(
             2,

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use engram_bolt::packstream::encode;
 use engram_client::Client;
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
 use engram_cypher::{Map, Value};
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
+use engram_demo::harness::wait::until;
 use parking_lot::Mutex;
 
 use crate::rig::LIMIT;

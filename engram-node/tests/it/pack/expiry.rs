@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::seams::os;
 use engram_pack::Pack;
 use engram_pack::source::FileSource;
 use serde_json::{Value, json};

@@ -361,9 +361,9 @@ async fn on_wordnet() {
 async fn on_a_code_graph() {
     let (shell, tree) = (
         Shell::new().await,
-        module().map_or("crates/pack/src/write", |_| "engram-client/src"),
+        module().map_or("crates/node/pack/src/write", |_| "engram-client/src"),
     );
-    shell.says(0, &format!("cp -r '{ROOT}/{tree}' tree && XDG_CACHE_HOME=$PWD/cache engram code index tree --space s --no-embeddings"), "");
+    shell.says(0, &format!("cp -r '{ROOT}/{tree}' tree && XDG_CACHE_HOME=$PWD/cache engram code index tree --space s --embedder none"), "");
     Box::pin(compare(
         &shell,
         &["", "property.start_line > 20", "label = 'code:symbol'"],

@@ -126,11 +126,11 @@ async fn it_leaves_bulk_loads_dropped_branches_and_split_parents() {
     let mut rig = rig::rig(1, 1, &[]).await;
     let client = rig.client.with_deadline(LIMIT);
     let space = client.space(SPACE);
-    let mut load = space.bulk_load([1; 16]).await.expect("begun");
+    let mut load = crate::load::held(&space, 1).await.expect("it is held");
     let mut memories = Vec::from_iter((0..12).map(plain).chain([secret(TEXT)]));
     memories.iter_mut().for_each(|it| it.embedding.clear());
     load.send(memories, Vec::new()).await.expect("sent");
-    load.finish(|_| {}).await.expect("loaded");
+    load.commit(|_| {}).await.expect("loaded");
     let branch = space.create_branch("gone").await.expect("forked").name;
     let written = client.space(&branch).remember(secret(EARLIER_TEXT)).await;
     written.expect("remembered");

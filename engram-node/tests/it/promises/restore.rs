@@ -5,11 +5,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use engram_api::tokens::{self, Role};
+use engram_cluster::os;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::seams::os;
-use engram_node::security::{Role, tokens};
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, copy};
 use tokio::net::{TcpListener, TcpStream};

@@ -11,7 +11,7 @@ use engram_core::storage::{
     Batch, Durability, Family, Order, Reader as _, RocksOptions, RocksStorage, Storage as _,
 };
 use engram_core::types::PartitionId;
-use engram_node::harness::ledger::Writers;
+use engram_demo::harness::ledger::Writers;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 

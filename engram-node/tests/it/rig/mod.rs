@@ -10,11 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_client::{Client, types as v1};
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::ledger::{Ledger, Writers};
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::seams::{Seams, os};
+use engram_demo::harness::ledger::{Ledger, Writers};
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -348,7 +349,7 @@ impl Rig {
 }
 
 /// Writers that were stopped without a single call that failed.
-pub fn nothing_failed(ledger: &Ledger, audit: &engram_node::harness::ledger::Audit) {
+pub fn nothing_failed(ledger: &Ledger, audit: &engram_demo::harness::ledger::Audit) {
     assert_eq!(audit.unknown, 0, "calls failed: {audit:#?}");
     assert!(ledger.acknowledged() > 0);
 }

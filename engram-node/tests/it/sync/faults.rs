@@ -109,9 +109,9 @@ async fn a_device_keeps_its_credentials_and_outlasts_the_cluster() {
         .stderr(Stdio::null())
         .spawn()
         .expect("it starts");
-    let clock = engram_node::os::seams(Default::default()).clock;
+    let clock = engram_cluster::os::seams(Default::default()).clock;
     let addresses =
-        engram_node::harness::wait::until(&*clock, rig::LIMIT, "no address", async || {
+        engram_demo::harness::wait::until(&*clock, rig::LIMIT, "no address", async || {
             serde_json::from_slice::<Value>(&std::fs::read(laptop.at("node/addresses.json")).ok()?)
                 .ok()
         });

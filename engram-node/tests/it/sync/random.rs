@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::task::Poll;
 
 use engram_client::{Client, Registration, SpaceClient, types as v1};
-use engram_node::local::Local;
+use engram_node::Local;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

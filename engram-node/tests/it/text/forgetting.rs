@@ -1,7 +1,7 @@
 //! Forgetting and purging a document.
 
+use engram_cluster::os;
 use engram_core::storage::{Family, Order, RocksOptions};
-use engram_node::os;
 use serde_json::json;
 
 use crate::text::provider::Provider;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use engram_client::types as v1;
-use engram_embed::{Embedders, Options};
+use engram_embed::{AllowedModels, Embedders, Options};
 use serde_json::json;
 
 use crate::text::{PLACES, Project, QUESTION, ids, scores, sections};
@@ -75,7 +75,7 @@ async fn a_context_never_exceeds_its_budget() {
     let space = local
         .with_deadline(std::time::Duration::from_secs(120))
         .space("s");
-    let counter = Embedders::new(Options::from_environment());
+    let counter = Embedders::new(Options::from_environment(), AllowedModels::Any);
     for tokens in (1..60).chain([100, 300, 777, 2_000]) {
         let query = "川の長さ river".to_owned();
         let request = v1::ContextRequest {
@@ -85,7 +85,7 @@ async fn a_context_never_exceeds_its_budget() {
         };
         let context = space.context(request).await.unwrap();
         let counted = counter
-            .count_tokens(vec![context.text.clone()])
+            .count_tokens_of("", vec![context.text.clone()])
             .await
             .unwrap()[0];
         assert!(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engram_client::{Client, types as v1};
 use engram_core::time::{DAY_MILLIS, VALID_FROM, format};
-use engram_node::local;
+use engram_server::local;
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
@@ -214,7 +214,7 @@ async fn check_history(client: &Client, seed: u64) {
     }
     for version in 0..count {
         let valid_at = format(start(version) + random.random_range(0..100 * DAY_MILLIS));
-        let request = v1::RetrievalRequest {
+        let request = v1::SearchRequest {
             query: format!("person{seed}"),
             options: Some(v1::SearchOptions {
                 valid_at,
@@ -222,7 +222,7 @@ async fn check_history(client: &Client, seed: u64) {
             }),
             ..Default::default()
         };
-        let hits = Box::pin(space.retrieve(request))
+        let hits = Box::pin(space.search(request))
             .await
             .expect("an answer")
             .hits;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engram_client::{SpaceClient, types as v1};
-use engram_node::local;
+use engram_server::local;
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -85,7 +85,7 @@ impl Chat {
             id: id.to_owned(),
             ..Default::default()
         };
-        let answer = Box::pin(self.space.forget_and_detach(request)).await;
+        let answer = Box::pin(self.space.forget_with(request)).await;
         assert!(answer.expect("forgotten").existed);
     }
 

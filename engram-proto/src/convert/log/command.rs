@@ -1,15 +1,18 @@
 //! A partition's commands, and what applying one answers.
 
 use bytes::Bytes;
-use engram_types::command::{Applied, OpOutcome, OverlayDelta, PartitionCommand, Reembed, Write};
+use engram_types::command::{
+    Applied, InternalCommand, OpOutcome, OverlayDelta, PartitionCommand, Reembed, Write,
+};
 use engram_types::device_sync::SyncCommand;
 use engram_types::history::HistoryCommand;
 use engram_types::limits::HASH_SLOTS;
 use engram_types::model::{Hlc, SlotRange, SpaceConfig};
 use engram_types::split::SplitCommand;
+use engram_types::transaction::Commit;
 
 use super::field::{Field, conversions, fields, message, oneof};
-use super::{compat, known, required};
+use super::{commit, known, required};
 use crate::convert::{DecodeError, decode_record, encode_record};
 use crate::log::{self as wire, partition_command::Command};
 
@@ -20,12 +23,14 @@ oneof! { PartitionCommand as Command {
     Load(load),
     Reembed(reembed),
     Split(command),
+    Commit(commit),
 } and {
     Adopt { deltas } in Adopt,
     Fold { frontier, edges } in Fold,
     Mark { mark } in Mark,
     History { stamp, command } in History,
     Sync { stamp, command } in DeviceSync,
+    Internal { stamp, command } in Internal,
     Renew in Renew,
     Drop in Drop,
 } except {
@@ -63,8 +68,8 @@ fields! {
     Write as wire::Write: |it| it.into(), |_, it| it.try_into();
     Reembed as wire::Reembed: |it| it.into(), |_, it| it.try_into();
     OverlayDelta as wire::OverlayDelta: |it| it.into(), |_, it| it.try_into();
-    HistoryCommand as Bytes: |it| compat::encode(it), |_, it| compat::decode(&it);
-    SyncCommand, SplitCommand as Bytes: |it| encode_record(it), |_, it| decode_record(&it);
+    Box<Commit> as Bytes: |it| commit::encode(it), |_, it| commit::decode(it).map(Box::new);
+    HistoryCommand, InternalCommand, SyncCommand, SplitCommand as Bytes: |it| encode_record(it), |_, it| decode_record(&it);
     (u32, OpOutcome) as wire::Outcome:
         |it| wire::Outcome { index: it.0, outcome: Some((&it.1).into()) },
         |_, it| Ok((it.index, known("an outcome", it.outcome)?.try_into()?));

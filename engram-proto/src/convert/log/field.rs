@@ -58,7 +58,6 @@ impl<T: Field<W>, W> Field<BTreeMap<String, W>> for BTreeMap<String, T> {
 }
 
 /// Types that take one expression to encode, and one to decode.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! fields {
     ($($($own:ty),+ as $wire:ty: |$value:ident| $encode:expr, |$what:pat_param, $given:ident| $decode:expr;)*) => {$($(
@@ -112,7 +111,6 @@ macro_rules! message {
 /// An enum and the oneof with the same variants. Those in the first braces hold one field on both sides. The fields of
 /// the others travel in a message, where `field as name` gives another name. Variants whose two shapes differ
 /// follow `except`, as match arms.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! oneof {
     ($own:ident as $wire:ident { $($plain:ident($only:ident),)* } and {

@@ -10,9 +10,6 @@ use crate::log as wire;
 /// The field of a load among the commands.
 pub const TAG: u32 = 8;
 
-/// The family of vectors, since 0.4. The released enum `TableFamily` cannot grow.
-const VECTORS: i32 = 3;
-
 conversions! { Load as wire::Load, TableRef as wire::Table }
 
 message! { Load as Load { id = "a load's id", tables, memories, edges, memory_digest, edge_digest } }
@@ -23,7 +20,7 @@ impl Field<i32> for Family {
         i32::from(match family {
             Self::Memories => wire::TableFamily::Memories,
             Self::Edges => wire::TableFamily::Edges,
-            Self::Vectors => return VECTORS,
+            Self::Vectors => wire::TableFamily::Vectors,
             // No load makes such a table; who decodes the entry refuses it.
             Self::Log | Self::Metadata => wire::TableFamily::Unspecified,
         })
@@ -33,7 +30,7 @@ impl Field<i32> for Family {
         match wire::TableFamily::try_from(number) {
             Ok(wire::TableFamily::Memories) => Ok(Self::Memories),
             Ok(wire::TableFamily::Edges) => Ok(Self::Edges),
-            Err(_) if number == VECTORS => Ok(Self::Vectors),
+            Ok(wire::TableFamily::Vectors) => Ok(Self::Vectors),
             Ok(wire::TableFamily::Unspecified) | Err(_) => {
                 Err(DecodeError::NotUnderstood("a table's family"))
             }

@@ -8,6 +8,7 @@ use engram_types::device_sync::SyncOutcome;
 use engram_types::history::HistoryOutcome;
 use engram_types::model::Hlc;
 use engram_types::split::SplitOutcome;
+use engram_types::transaction::TransactionId;
 
 use super::field::{Field, conversions, fields, message, oneof};
 use super::{client, known};
@@ -102,6 +103,9 @@ oneof! { OpOutcome as Outcome {
     Sync(outcome),
     Split(outcome),
     Rejected(rejection),
+    Locked(holder),
+    Unlisted(epoch),
+    Unclaimed(claims),
 } and {
     Remembered { version, created } in Remembered,
     Forgotten { existed } in Forgotten,
@@ -113,6 +117,8 @@ oneof! { OpOutcome as Outcome {
     NoSuchMemory in Nothing,
     OverLimit in Nothing,
     ModelChanging in Nothing,
+    CommitUnknown in Nothing,
+    Unannounced in Nothing,
 } }
 
 oneof! { Rejection as Why {} and {
@@ -126,7 +132,8 @@ oneof! { Rejection as Why {} and {
 } }
 
 fields! {
-    HistoryOutcome, SyncOutcome, SplitOutcome as Bytes: |it| encode_record(it), |_, it| decode_record(&it);
+    HistoryOutcome, SyncOutcome, SplitOutcome, TransactionId as Bytes: |it| encode_record(it), |_, it| decode_record(&it);
+    Vec<u8> as Bytes: |it| it.clone().into(), |_, it| Ok(it.into());
     Rejection as wire::Rejection:
         |it| wire::Rejection { why: Some(Field::encode(it)) },
         |what, it| Field::decode(what, known("a rejection", it.why)?);

@@ -1,7 +1,7 @@
 """Statements in plain frames on a node's client port: gRPC costs more than a short statement.
 
 A connection carries one statement at a time. What cannot be sent here is left to gRPC, which also
-reports why a node cannot be reached. `crates/server/src/doors/framed.rs` describes the frames.
+reports why a node cannot be reached. `crates/node/server/src/doors/framed.rs` describes the frames.
 """
 
 import socket

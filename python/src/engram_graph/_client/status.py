@@ -111,15 +111,13 @@ def _failure(code: StatusCode, message: str, details: bytes, address: str) -> At
             error_class = errors.TransactionConflictError
         elif detail.code == "DIRECTORY_GONE" and not detail.retryable:
             error_class = errors.InvalidError
-        # Parsing has kept the fields that ErrorDetail does not know.
-        retry = pb.RetryDetail.FromString(detail.SerializeToString())
         error = error_class(
             detail.code,
             message,
             outcome=outcome,
             retryable=detail.retryable,
             hint=detail.hint,
-            retry_after=retry.retry_after_millis / 1000,
+            retry_after=detail.retry_after_millis / 1000,
         )
         return AttemptFailed(error, leader_hint=detail.leader_hint)
     # On a busy node the transport may notice the deadline first, and it cancels the call.

@@ -78,7 +78,6 @@ def memory_batches(
     rejected: list[Rejection],
     *,
     has_embedder: bool = False,
-    needs_ids: bool = False,
 ) -> Iterator[Batch]:
     if isinstance(items, str | Mapping):
         raise invalid("expected a list of memories; use `remember` for one")
@@ -98,8 +97,6 @@ def memory_batches(
                 put_vector(message, "embedding", row)
                 message.embedding_model = memory.embedding_model
             if not memory.id:
-                if needs_ids:
-                    raise invalid("the memory has no id")
                 message.id = new_memory_id()
             batch.size += _checked_size(message)
         except _ITEM_ERRORS as error:

@@ -1,14 +1,10 @@
 """Writes and reads of many memories and associations."""
 
-import os
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
 from contextlib import aclosing
-from itertools import chain
 
 from engram_graph._client import blocks
 from engram_graph._client.client import Rpc, Safety
-from engram_graph._client.status import AttemptFailed, protocol_error
-from engram_graph._client.transport import Stream
 from engram_graph._convert import edge_of, memory_of
 from engram_graph._operations.base import SpaceBase
 from engram_graph._operations.batches import (
@@ -22,11 +18,8 @@ from engram_graph._operations.batches import (
 from engram_graph._operations.importer import STALL_SECONDS, Importer
 from engram_graph._operations.progress import progress_bar
 from engram_graph._proto import engram_pb2 as pb
-from engram_graph.errors import EngramError, Outcome, RejectedError, UnavailableError, invalid
+from engram_graph.errors import EngramError, Outcome, RejectedError
 from engram_graph.types import BulkReport, Edge, Memory, Rejection
-
-LOAD_SILENCE_SECONDS = 30
-"""A node that works on a load reports every second."""
 
 _IMPORT_EDGES = Rpc("Edits/ImportEdges", pb.ImportAck, Safety.REPEATABLE, 0.5)
 
@@ -115,51 +108,6 @@ class Bulk(SpaceBase):
             raise RejectedError(report)
         return report
 
-    async def bulk_load(
-        self,
-        memories: Iterable[MemoryLike] = (),
-        edges: Iterable[EdgeLike] = (),
-        *,
-        load_id: bytes | None = None,
-        progress: bool | None = None,
-    ) -> BulkReport:
-        """Fills a space that has never been written to, bypassing the log.
-
-        Memories need an id and have no embedding; edges have no properties. One bad item stores
-        nothing. After an unknown outcome, send the same items with the same `load_id`.
-        """
-        blocks.refuse_write(self._client, self.name)
-        load_id = load_id or os.urandom(16)
-        rejected: list[Rejection] = []
-        batches = chain(
-            memory_batches(memories, None, rejected, needs_ids=True), edge_batches(edges, rejected)
-        )
-        first = pb.BulkLoadPart(space=self.name, load=load_id)
-        # A stream cannot be repeated, so a retried call finds a node that answers.
-        await self.describe()
-        stream = self._client.transport.stream(self._client.address(), "Memories/BulkLoad")
-        is_complete = False
-        try:
-            with progress_bar(progress, self.name, "rows", None) as advance:
-                for part in chain([first], _load_parts(batches, rejected, advance)):
-                    if self._client.local is not None:
-                        self._client.local.check()
-                    is_complete = part.last
-                    if not await stream.send(part.SerializeToString(), LOAD_SILENCE_SECONDS):
-                        break
-                done = await _load_result(stream)
-        except AttemptFailed as failure:
-            raise _load_error(failure.error, load_id, is_complete) from None
-        finally:
-            stream.cancel()
-        self._client.session.merge(done.token)
-        for partition in done.partitions:
-            if partition.failure:
-                message = f"partition {partition.partition}: {partition.failure}"
-                error = UnavailableError("INCOMPLETE", message, outcome=Outcome.UNKNOWN)
-                raise _load_error(error, load_id, is_complete)
-        return BulkReport(done.memories, done.edges)
-
     async def export(
         self,
         *,
@@ -198,34 +146,3 @@ _REFUSALS = {
     "TOKEN_UNKNOWN",
     "UNKNOWN_SPACE",
 }
-
-
-def _load_parts(
-    batches: Iterable[Batch], rejected: list[Rejection], advance: Callable[[int], object]
-) -> Iterator[pb.BulkLoadPart]:
-    for batch in batches:
-        if rejected:
-            break
-        if not isinstance(batch.message, pb.ImportBatch):
-            raise invalid("a bulk load stores no properties of edges; use `associate_many`")
-        yield pb.BulkLoadPart(memories=batch.message.memories, edges=batch.message.edges)
-        advance(len(batch.positions))
-    if rejected:
-        raise invalid(f"item {rejected[0].position}: {rejected[0].reason}")
-    yield pb.BulkLoadPart(last=True)
-
-
-async def _load_result(stream: Stream) -> pb.BulkLoadProgress:
-    while (raw := await stream.receive(LOAD_SILENCE_SECONDS)) is not None:
-        progress = pb.BulkLoadProgress.FromString(raw)
-        if progress.phase == pb.BulkLoadProgress.PHASE_DONE:
-            return progress
-    raise protocol_error("the node ended the load without its result")
-
-
-def _load_error(error: EngramError, load_id: bytes, is_complete: bool) -> EngramError:
-    if not is_complete:
-        error.outcome = Outcome.NOT_APPLIED
-    elif error.outcome is Outcome.UNKNOWN:
-        error.hint = f"the same items with load_id=bytes.fromhex({load_id.hex()!r})"
-    return error

@@ -17,8 +17,7 @@ from engram_graph.types import Filter, Memory, OutEdge, Properties, Vector, Writ
 
 _REMEMBER = Rpc("Memories/Remember", pb.RememberResponse, Safety.REPEATABLE)
 _UPDATE = Rpc("Edits/Update", edits.UpdateResponse, Safety.REPEATABLE)
-_FORGET = Rpc("Memories/Forget", pb.ForgetResponse, Safety.REPEATABLE)
-_DETACH = Rpc("Edits/ForgetAndDetach", edits.ForgetAndDetachResponse, Safety.REPEATABLE, 0.5)
+_FORGET = Rpc("Memories/Forget", pb.ForgetResponse, Safety.REPEATABLE, 0.5)
 _FORGET_WHERE = Rpc("Edits/ForgetWhere", edits.ForgetWhereResponse, Safety.REPEATABLE, 0.5)
 
 
@@ -122,8 +121,6 @@ class Memories(SpaceBase):
         request = pb.ForgetRequest(
             id=text_of("the id", id), purge=purge, expected_version=expected_version
         )
-        if purge:
-            return (await self._write(_DETACH, request)).existed
         return (await self._write(_FORGET, request)).existed
 
     async def forget_scope(self, *, purge: bool = False) -> int:

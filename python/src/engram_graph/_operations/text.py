@@ -20,7 +20,6 @@ from engram_graph._convert import (
 )
 from engram_graph._operations.base import SpaceBase
 from engram_graph._operations.progress import progress_bar
-from engram_graph._proto import retrieval_pb2 as retrieval
 from engram_graph._proto import text_pb2 as pb
 from engram_graph.conversations import Time
 from engram_graph.errors import EngramError, Outcome, UnavailableError, invalid
@@ -48,8 +47,8 @@ BATCH_BYTES_MAX = 512 << 10
 _POLL_SECONDS = 0.2
 
 _ADD = Rpc("Text/Add", pb.AddResponse, Safety.REPEATABLE, 1.0)
-_SEARCH = Rpc("Retrieval/Search", retrieval.RetrievalResponse, Safety.READ, 0.5)
-_CONTEXT = Rpc("Retrieval/Context", retrieval.RetrievalContextResponse, Safety.READ, 0.5)
+_SEARCH = Rpc("Text/Search", pb.SearchResponse, Safety.READ, 0.5)
+_CONTEXT = Rpc("Text/Context", pb.ContextResponse, Safety.READ, 0.5)
 _INDEX_KEYWORDS = Rpc("Text/IndexKeywords", pb.IndexKeywordsResponse, Safety.REPEATABLE, 0.5)
 _REEMBED = Rpc("Text/Reembed", pb.ReembedResponse, Safety.REPEATABLE, 1.0)
 
@@ -167,7 +166,7 @@ class Text(SpaceBase):
         time or "any"; the default is now, and the period that the question names. `now` is
         when, and in which time zone, the question is asked.
         """
-        request = retrieval.RetrievalRequest(
+        request = pb.SearchRequest(
             limit=positive("limit", limit), explain=explain, with_content=with_content
         )
         _put_question(request, query, filter, mode, vector)
@@ -200,9 +199,7 @@ class Text(SpaceBase):
 
         `tokenizer` is a model of the Hugging Face hub that counts them. The default is o200k_base.
         """
-        request = retrieval.RetrievalContextRequest(
-            tokens=positive("tokens", tokens), tokenizer=tokenizer
-        )
+        request = pb.ContextRequest(tokens=positive("tokens", tokens), tokenizer=tokenizer)
         _put_options(
             request.options, (valid_at, since, until, now), half_life, min_relevance, rerank
         )
@@ -256,7 +253,7 @@ def time_text(time: Time | None) -> str:
 
 
 def _put_options(
-    options: retrieval.SearchOptions,
+    options: pb.SearchOptions,
     times: Sequence[Time | None],
     half_life: timedelta | None,
     min_relevance: float,
@@ -276,7 +273,7 @@ def _put_question(
         put_vector(request, "vector", vector)
 
 
-def _hit_of(hit: retrieval.RetrievalHit) -> Hit:
+def _hit_of(hit: pb.SearchHit) -> Hit:
     relevance = hit.relevance if hit.HasField("relevance") else None
     memory = memory_of(hit.memory) if hit.HasField("memory") else Memory(hit.id)
     if not hit.HasField("explanation"):

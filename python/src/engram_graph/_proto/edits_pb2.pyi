@@ -74,16 +74,14 @@ class UpdateManyRequest(_message.Message):
     def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[_engram_pb2.RequestId, _Mapping]] = ..., updates: _Optional[_Iterable[_Union[UpdateRequest, _Mapping]]] = ...) -> None: ...
 
 class ForgetWhereRequest(_message.Message):
-    __slots__ = ("space", "filter", "purge", "detach")
+    __slots__ = ("space", "filter", "purge")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     PURGE_FIELD_NUMBER: _ClassVar[int]
-    DETACH_FIELD_NUMBER: _ClassVar[int]
     space: str
     filter: str
     purge: bool
-    detach: bool
-    def __init__(self, space: _Optional[str] = ..., filter: _Optional[str] = ..., purge: _Optional[bool] = ..., detach: _Optional[bool] = ...) -> None: ...
+    def __init__(self, space: _Optional[str] = ..., filter: _Optional[str] = ..., purge: _Optional[bool] = ...) -> None: ...
 
 class ForgetWhereResponse(_message.Message):
     __slots__ = ("forgotten", "complete", "token", "detached")
@@ -96,16 +94,6 @@ class ForgetWhereResponse(_message.Message):
     token: _engram_pb2.SessionToken
     detached: int
     def __init__(self, forgotten: _Optional[int] = ..., complete: _Optional[bool] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., detached: _Optional[int] = ...) -> None: ...
-
-class ForgetAndDetachResponse(_message.Message):
-    __slots__ = ("existed", "detached", "token")
-    EXISTED_FIELD_NUMBER: _ClassVar[int]
-    DETACHED_FIELD_NUMBER: _ClassVar[int]
-    TOKEN_FIELD_NUMBER: _ClassVar[int]
-    existed: bool
-    detached: int
-    token: _engram_pb2.SessionToken
-    def __init__(self, existed: _Optional[bool] = ..., detached: _Optional[int] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
 
 class EdgeWrite(_message.Message):
     __slots__ = ("to", "relation", "weight", "confidence", "properties", "replace")

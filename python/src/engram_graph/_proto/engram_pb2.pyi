@@ -115,7 +115,7 @@ class PartitionPosition(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., sequence: _Optional[int] = ..., overlay: _Optional[bytes] = ...) -> None: ...
 
 class ErrorDetail(_message.Message):
-    __slots__ = ("code", "outcome", "retryable", "leader_hint", "hint")
+    __slots__ = ("code", "outcome", "retryable", "leader_hint", "hint", "retry_after_millis")
     class Outcome(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         OUTCOME_UNSPECIFIED: _ClassVar[ErrorDetail.Outcome]
@@ -131,47 +131,18 @@ class ErrorDetail(_message.Message):
     RETRYABLE_FIELD_NUMBER: _ClassVar[int]
     LEADER_HINT_FIELD_NUMBER: _ClassVar[int]
     HINT_FIELD_NUMBER: _ClassVar[int]
+    RETRY_AFTER_MILLIS_FIELD_NUMBER: _ClassVar[int]
     code: str
     outcome: ErrorDetail.Outcome
     retryable: bool
     leader_hint: str
     hint: str
-    def __init__(self, code: _Optional[str] = ..., outcome: _Optional[_Union[ErrorDetail.Outcome, str]] = ..., retryable: _Optional[bool] = ..., leader_hint: _Optional[str] = ..., hint: _Optional[str] = ...) -> None: ...
-
-class RetryDetail(_message.Message):
-    __slots__ = ("retry_after_millis",)
-    RETRY_AFTER_MILLIS_FIELD_NUMBER: _ClassVar[int]
     retry_after_millis: int
-    def __init__(self, retry_after_millis: _Optional[int] = ...) -> None: ...
-
-class PropertyValue(_message.Message):
-    __slots__ = ("text", "number", "boolean", "list")
-    TEXT_FIELD_NUMBER: _ClassVar[int]
-    NUMBER_FIELD_NUMBER: _ClassVar[int]
-    BOOLEAN_FIELD_NUMBER: _ClassVar[int]
-    LIST_FIELD_NUMBER: _ClassVar[int]
-    text: str
-    number: float
-    boolean: bool
-    list: TextList
-    def __init__(self, text: _Optional[str] = ..., number: _Optional[float] = ..., boolean: _Optional[bool] = ..., list: _Optional[_Union[TextList, _Mapping]] = ...) -> None: ...
-
-class TextList(_message.Message):
-    __slots__ = ("items",)
-    ITEMS_FIELD_NUMBER: _ClassVar[int]
-    items: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, items: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, code: _Optional[str] = ..., outcome: _Optional[_Union[ErrorDetail.Outcome, str]] = ..., retryable: _Optional[bool] = ..., leader_hint: _Optional[str] = ..., hint: _Optional[str] = ..., retry_after_millis: _Optional[int] = ...) -> None: ...
 
 class Memory(_message.Message):
-    __slots__ = ("id", "content", "embedding", "embedding_model", "labels", "properties", "confidence", "version", "created_millis", "updated_millis", "values", "expires_at_millis")
+    __slots__ = ("id", "content", "embedding", "embedding_model", "labels", "retired_properties", "confidence", "version", "created_millis", "updated_millis", "properties", "expires_at_millis")
     class PropertiesEntry(_message.Message):
-        __slots__ = ("key", "value")
-        KEY_FIELD_NUMBER: _ClassVar[int]
-        VALUE_FIELD_NUMBER: _ClassVar[int]
-        key: str
-        value: PropertyValue
-        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[PropertyValue, _Mapping]] = ...) -> None: ...
-    class ValuesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
         VALUE_FIELD_NUMBER: _ClassVar[int]
@@ -183,26 +154,26 @@ class Memory(_message.Message):
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_MODEL_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
-    PROPERTIES_FIELD_NUMBER: _ClassVar[int]
+    RETIRED_PROPERTIES_FIELD_NUMBER: _ClassVar[int]
     CONFIDENCE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CREATED_MILLIS_FIELD_NUMBER: _ClassVar[int]
     UPDATED_MILLIS_FIELD_NUMBER: _ClassVar[int]
-    VALUES_FIELD_NUMBER: _ClassVar[int]
+    PROPERTIES_FIELD_NUMBER: _ClassVar[int]
     EXPIRES_AT_MILLIS_FIELD_NUMBER: _ClassVar[int]
     id: str
     content: str
     embedding: _containers.RepeatedScalarFieldContainer[float]
     embedding_model: str
     labels: _containers.RepeatedScalarFieldContainer[str]
-    properties: _containers.MessageMap[str, PropertyValue]
+    retired_properties: _containers.RepeatedScalarFieldContainer[bytes]
     confidence: float
     version: int
     created_millis: int
     updated_millis: int
-    values: _containers.MessageMap[str, _value_pb2.Value]
+    properties: _containers.MessageMap[str, _value_pb2.Value]
     expires_at_millis: int
-    def __init__(self, id: _Optional[str] = ..., content: _Optional[str] = ..., embedding: _Optional[_Iterable[float]] = ..., embedding_model: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., properties: _Optional[_Mapping[str, PropertyValue]] = ..., confidence: _Optional[float] = ..., version: _Optional[int] = ..., created_millis: _Optional[int] = ..., updated_millis: _Optional[int] = ..., values: _Optional[_Mapping[str, _value_pb2.Value]] = ..., expires_at_millis: _Optional[int] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., content: _Optional[str] = ..., embedding: _Optional[_Iterable[float]] = ..., embedding_model: _Optional[str] = ..., labels: _Optional[_Iterable[str]] = ..., retired_properties: _Optional[_Iterable[bytes]] = ..., confidence: _Optional[float] = ..., version: _Optional[int] = ..., created_millis: _Optional[int] = ..., updated_millis: _Optional[int] = ..., properties: _Optional[_Mapping[str, _value_pb2.Value]] = ..., expires_at_millis: _Optional[int] = ...) -> None: ...
 
 class OutEdge(_message.Message):
     __slots__ = ("to", "relation", "weight", "confidence")
@@ -345,12 +316,14 @@ class ForgetRequest(_message.Message):
     def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[RequestId, _Mapping]] = ..., id: _Optional[str] = ..., expected_version: _Optional[int] = ..., purge: _Optional[bool] = ..., replay: _Optional[bool] = ...) -> None: ...
 
 class ForgetResponse(_message.Message):
-    __slots__ = ("existed", "token")
+    __slots__ = ("existed", "token", "detached")
     EXISTED_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    DETACHED_FIELD_NUMBER: _ClassVar[int]
     existed: bool
     token: SessionToken
-    def __init__(self, existed: _Optional[bool] = ..., token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    detached: int
+    def __init__(self, existed: _Optional[bool] = ..., token: _Optional[_Union[SessionToken, _Mapping]] = ..., detached: _Optional[int] = ...) -> None: ...
 
 class EdgeRef(_message.Message):
     __slots__ = ("to", "relation")
@@ -870,20 +843,36 @@ class PathStep(_message.Message):
     def __init__(self, id: _Optional[str] = ..., relation: _Optional[str] = ..., share: _Optional[int] = ...) -> None: ...
 
 class ImportBatch(_message.Message):
-    __slots__ = ("space", "request", "memories", "edges", "chunk", "checks_constraints")
+    __slots__ = ("space", "request", "memories", "edges", "chunk", "checks_constraints", "packed_rows", "offer", "last")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     MEMORIES_FIELD_NUMBER: _ClassVar[int]
     EDGES_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
     CHECKS_CONSTRAINTS_FIELD_NUMBER: _ClassVar[int]
+    PACKED_ROWS_FIELD_NUMBER: _ClassVar[int]
+    OFFER_FIELD_NUMBER: _ClassVar[int]
+    LAST_FIELD_NUMBER: _ClassVar[int]
     space: str
     request: RequestId
     memories: _containers.RepeatedCompositeFieldContainer[Memory]
     edges: _containers.RepeatedCompositeFieldContainer[ImportEdge]
     chunk: bytes
     checks_constraints: bool
-    def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[RequestId, _Mapping]] = ..., memories: _Optional[_Iterable[_Union[Memory, _Mapping]]] = ..., edges: _Optional[_Iterable[_Union[ImportEdge, _Mapping]]] = ..., chunk: _Optional[bytes] = ..., checks_constraints: _Optional[bool] = ...) -> None: ...
+    packed_rows: bytes
+    offer: LoadOffer
+    last: bool
+    def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[RequestId, _Mapping]] = ..., memories: _Optional[_Iterable[_Union[Memory, _Mapping]]] = ..., edges: _Optional[_Iterable[_Union[ImportEdge, _Mapping]]] = ..., chunk: _Optional[bytes] = ..., checks_constraints: _Optional[bool] = ..., packed_rows: _Optional[bytes] = ..., offer: _Optional[_Union[LoadOffer, _Mapping]] = ..., last: _Optional[bool] = ...) -> None: ...
+
+class LoadOffer(_message.Message):
+    __slots__ = ("id", "records", "repeated")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    REPEATED_FIELD_NUMBER: _ClassVar[int]
+    id: bytes
+    records: int
+    repeated: bool
+    def __init__(self, id: _Optional[bytes] = ..., records: _Optional[int] = ..., repeated: _Optional[bool] = ...) -> None: ...
 
 class ImportEdge(_message.Message):
     __slots__ = ("to", "relation", "weight", "confidence")
@@ -899,7 +888,7 @@ class ImportEdge(_message.Message):
     def __init__(self, to: _Optional[str] = ..., relation: _Optional[str] = ..., weight: _Optional[float] = ..., confidence: _Optional[float] = ..., **kwargs) -> None: ...
 
 class ImportAck(_message.Message):
-    __slots__ = ("counter", "memories", "edges", "rejected", "present", "token", "truncated")
+    __slots__ = ("counter", "memories", "edges", "rejected", "present", "token", "truncated", "load")
     COUNTER_FIELD_NUMBER: _ClassVar[int]
     MEMORIES_FIELD_NUMBER: _ClassVar[int]
     EDGES_FIELD_NUMBER: _ClassVar[int]
@@ -907,6 +896,7 @@ class ImportAck(_message.Message):
     PRESENT_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    LOAD_FIELD_NUMBER: _ClassVar[int]
     counter: int
     memories: int
     edges: int
@@ -914,7 +904,8 @@ class ImportAck(_message.Message):
     present: int
     token: SessionToken
     truncated: int
-    def __init__(self, counter: _Optional[int] = ..., memories: _Optional[int] = ..., edges: _Optional[int] = ..., rejected: _Optional[_Iterable[_Union[ImportReject, _Mapping]]] = ..., present: _Optional[int] = ..., token: _Optional[_Union[SessionToken, _Mapping]] = ..., truncated: _Optional[int] = ...) -> None: ...
+    load: LoadProgress
+    def __init__(self, counter: _Optional[int] = ..., memories: _Optional[int] = ..., edges: _Optional[int] = ..., rejected: _Optional[_Iterable[_Union[ImportReject, _Mapping]]] = ..., present: _Optional[int] = ..., token: _Optional[_Union[SessionToken, _Mapping]] = ..., truncated: _Optional[int] = ..., load: _Optional[_Union[LoadProgress, _Mapping]] = ...) -> None: ...
 
 class ImportReject(_message.Message):
     __slots__ = ("edge", "position", "code", "reason")
@@ -928,63 +919,43 @@ class ImportReject(_message.Message):
     reason: str
     def __init__(self, edge: _Optional[bool] = ..., position: _Optional[int] = ..., code: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
 
-class BulkLoadPart(_message.Message):
-    __slots__ = ("space", "load", "memories", "edges", "last")
-    SPACE_FIELD_NUMBER: _ClassVar[int]
-    LOAD_FIELD_NUMBER: _ClassVar[int]
-    MEMORIES_FIELD_NUMBER: _ClassVar[int]
-    EDGES_FIELD_NUMBER: _ClassVar[int]
-    LAST_FIELD_NUMBER: _ClassVar[int]
-    space: str
-    load: bytes
-    memories: _containers.RepeatedCompositeFieldContainer[Memory]
-    edges: _containers.RepeatedCompositeFieldContainer[ImportEdge]
-    last: bool
-    def __init__(self, space: _Optional[str] = ..., load: _Optional[bytes] = ..., memories: _Optional[_Iterable[_Union[Memory, _Mapping]]] = ..., edges: _Optional[_Iterable[_Union[ImportEdge, _Mapping]]] = ..., last: _Optional[bool] = ...) -> None: ...
-
-class BulkLoadProgress(_message.Message):
-    __slots__ = ("phase", "memories", "edges", "done", "total", "partitions", "token")
+class LoadProgress(_message.Message):
+    __slots__ = ("phase", "done", "total", "partitions")
     class Phase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
-        PHASE_UNSPECIFIED: _ClassVar[BulkLoadProgress.Phase]
-        PHASE_READING: _ClassVar[BulkLoadProgress.Phase]
-        PHASE_WRITING: _ClassVar[BulkLoadProgress.Phase]
-        PHASE_COPYING: _ClassVar[BulkLoadProgress.Phase]
-        PHASE_COMMITTING: _ClassVar[BulkLoadProgress.Phase]
-        PHASE_DONE: _ClassVar[BulkLoadProgress.Phase]
-    PHASE_UNSPECIFIED: BulkLoadProgress.Phase
-    PHASE_READING: BulkLoadProgress.Phase
-    PHASE_WRITING: BulkLoadProgress.Phase
-    PHASE_COPYING: BulkLoadProgress.Phase
-    PHASE_COMMITTING: BulkLoadProgress.Phase
-    PHASE_DONE: BulkLoadProgress.Phase
+        PHASE_UNSPECIFIED: _ClassVar[LoadProgress.Phase]
+        PHASE_READING: _ClassVar[LoadProgress.Phase]
+        PHASE_WRITING: _ClassVar[LoadProgress.Phase]
+        PHASE_COPYING: _ClassVar[LoadProgress.Phase]
+        PHASE_COMMITTING: _ClassVar[LoadProgress.Phase]
+        PHASE_DONE: _ClassVar[LoadProgress.Phase]
+    PHASE_UNSPECIFIED: LoadProgress.Phase
+    PHASE_READING: LoadProgress.Phase
+    PHASE_WRITING: LoadProgress.Phase
+    PHASE_COPYING: LoadProgress.Phase
+    PHASE_COMMITTING: LoadProgress.Phase
+    PHASE_DONE: LoadProgress.Phase
     PHASE_FIELD_NUMBER: _ClassVar[int]
-    MEMORIES_FIELD_NUMBER: _ClassVar[int]
-    EDGES_FIELD_NUMBER: _ClassVar[int]
     DONE_FIELD_NUMBER: _ClassVar[int]
     TOTAL_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
-    TOKEN_FIELD_NUMBER: _ClassVar[int]
-    phase: BulkLoadProgress.Phase
-    memories: int
-    edges: int
+    phase: LoadProgress.Phase
     done: int
     total: int
-    partitions: _containers.RepeatedCompositeFieldContainer[BulkLoadedPartition]
-    token: SessionToken
-    def __init__(self, phase: _Optional[_Union[BulkLoadProgress.Phase, str]] = ..., memories: _Optional[int] = ..., edges: _Optional[int] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[BulkLoadedPartition, _Mapping]]] = ..., token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    partitions: _containers.RepeatedCompositeFieldContainer[LoadPartition]
+    def __init__(self, phase: _Optional[_Union[LoadProgress.Phase, str]] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[LoadPartition, _Mapping]]] = ...) -> None: ...
 
-class BulkLoadedPartition(_message.Message):
-    __slots__ = ("partition", "memories", "edges", "failure")
-    PARTITION_FIELD_NUMBER: _ClassVar[int]
-    MEMORIES_FIELD_NUMBER: _ClassVar[int]
-    EDGES_FIELD_NUMBER: _ClassVar[int]
+class LoadPartition(_message.Message):
+    __slots__ = ("id", "slot_start", "slot_end", "failure")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    SLOT_START_FIELD_NUMBER: _ClassVar[int]
+    SLOT_END_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
-    partition: int
-    memories: int
-    edges: int
+    id: int
+    slot_start: int
+    slot_end: int
     failure: str
-    def __init__(self, partition: _Optional[int] = ..., memories: _Optional[int] = ..., edges: _Optional[int] = ..., failure: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., slot_start: _Optional[int] = ..., slot_end: _Optional[int] = ..., failure: _Optional[str] = ...) -> None: ...
 
 class ExportRequest(_message.Message):
     __slots__ = ("space", "memories", "embeddings", "edges")
@@ -1007,24 +978,30 @@ class ExportBatch(_message.Message):
     def __init__(self, memories: _Optional[_Iterable[_Union[Memory, _Mapping]]] = ..., edges: _Optional[_Iterable[_Union[Edge, _Mapping]]] = ...) -> None: ...
 
 class BackUpRequest(_message.Message):
-    __slots__ = ("space", "partition", "known")
+    __slots__ = ("space", "partition", "known", "snapshot", "take_snapshot")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    TAKE_SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     space: str
     partition: int
     known: bytes
-    def __init__(self, space: _Optional[str] = ..., partition: _Optional[int] = ..., known: _Optional[bytes] = ...) -> None: ...
+    snapshot: str
+    take_snapshot: bool
+    def __init__(self, space: _Optional[str] = ..., partition: _Optional[int] = ..., known: _Optional[bytes] = ..., snapshot: _Optional[str] = ..., take_snapshot: _Optional[bool] = ...) -> None: ...
 
 class BackUpEvent(_message.Message):
-    __slots__ = ("begun", "chunk", "done")
+    __slots__ = ("begun", "chunk", "done", "snapshot")
     BEGUN_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
     DONE_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     begun: BackUpBegun
     chunk: BackupChunk
     done: BackUpDone
-    def __init__(self, begun: _Optional[_Union[BackUpBegun, _Mapping]] = ..., chunk: _Optional[_Union[BackupChunk, _Mapping]] = ..., done: _Optional[_Union[BackUpDone, _Mapping]] = ...) -> None: ...
+    snapshot: str
+    def __init__(self, begun: _Optional[_Union[BackUpBegun, _Mapping]] = ..., chunk: _Optional[_Union[BackupChunk, _Mapping]] = ..., done: _Optional[_Union[BackUpDone, _Mapping]] = ..., snapshot: _Optional[str] = ...) -> None: ...
 
 class BackUpBegun(_message.Message):
     __slots__ = ("partition", "sequence", "memories", "edges", "local_changes", "node", "embedding_model")

@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _POOL.AddSerializedFile(b'\n\x15\x65ngram/v1/packs.proto\x12\tengram.v1\"#\n\x12ReadForPackRequest\x12\r\n\x05space\x18\x01 \x01(\t\":\n\tPackInput\x12\x0e\n\x06origin\x18\x01 \x01(\x0c\x12\x0f\n\x07records\x18\x02 \x01(\x0c\x12\x0c\n\x04last\x18\x03 \x01(\x08\x32M\n\x05Packs\x12\x44\n\x0bReadForPack\x12\x1d.engram.v1.ReadForPackRequest\x1a\x14.engram.v1.PackInput0\x01\x62\x06proto3')
+DESCRIPTOR = _POOL.AddSerializedFile(b'\n\x15\x65ngram/v1/packs.proto\x12\tengram.v1\"#\n\x12ReadForPackRequest\x12\r\n\x05space\x18\x01 \x01(\t\"d\n\tPackInput\x12\x0e\n\x06origin\x18\x01 \x01(\x0c\x12\x0f\n\x07records\x18\x02 \x01(\x0c\x12\x0c\n\x04last\x18\x03 \x01(\x08\x12\x15\n\rhas_short_ids\x18\x04 \x01(\x08\x12\x11\n\tmoved_ids\x18\x05 \x03(\t2M\n\x05Packs\x12\x44\n\x0bReadForPack\x12\x1d.engram.v1.ReadForPackRequest\x1a\x14.engram.v1.PackInput0\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)

@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _POOL.AddSerializedFile(b'\n\x1a\x65ngram/v1/protection.proto\x12\tengram.v1\"S\n\x14SetProtectionRequest\x12\r\n\x05space\x18\x01 \x01(\t\x12\x14\n\x0cis_protected\x18\x02 \x01(\x08\x12\x16\n\x0ekeeps_long_ids\x18\x03 \x01(\x08\"%\n\x14GetProtectionRequest\x12\r\n\x05space\x18\x01 \x01(\t\">\n\x0fSpaceProtection\x12\x14\n\x0cis_protected\x18\x01 \x01(\x08\x12\x15\n\rhas_short_ids\x18\x02 \x01(\x08\x32\xa8\x01\n\nProtection\x12L\n\rSetProtection\x12\x1f.engram.v1.SetProtectionRequest\x1a\x1a.engram.v1.SpaceProtection\x12L\n\rGetProtection\x12\x1f.engram.v1.GetProtectionRequest\x1a\x1a.engram.v1.SpaceProtectionb\x06proto3')
+DESCRIPTOR = _POOL.AddSerializedFile(b'\n\x1a\x65ngram/v1/protection.proto\x12\tengram.v1\"f\n\x14SetProtectionRequest\x12\r\n\x05space\x18\x01 \x01(\t\x12\x14\n\x0cis_protected\x18\x02 \x01(\x08\x12\x16\n\x0ekeeps_long_ids\x18\x03 \x01(\x08\x12\x11\n\tmoved_ids\x18\x04 \x03(\t\"%\n\x14GetProtectionRequest\x12\r\n\x05space\x18\x01 \x01(\t\"Q\n\x0fSpaceProtection\x12\x14\n\x0cis_protected\x18\x01 \x01(\x08\x12\x15\n\rhas_short_ids\x18\x02 \x01(\x08\x12\x11\n\tmoved_ids\x18\x03 \x03(\t2\xa8\x01\n\nProtection\x12L\n\rSetProtection\x12\x1f.engram.v1.SetProtectionRequest\x1a\x1a.engram.v1.SpaceProtection\x12L\n\rGetProtection\x12\x1f.engram.v1.GetProtectionRequest\x1a\x1a.engram.v1.SpaceProtectionb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)

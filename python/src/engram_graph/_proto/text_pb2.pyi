@@ -127,8 +127,28 @@ class AddedDocument(_message.Message):
     chunks: int
     def __init__(self, id: _Optional[str] = ..., done: _Optional[bool] = ..., unchanged: _Optional[bool] = ..., chunks: _Optional[int] = ...) -> None: ...
 
+class SearchOptions(_message.Message):
+    __slots__ = ("valid_at", "since", "until", "now", "half_life_millis", "min_relevance", "rerank", "embedding_model")
+    VALID_AT_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
+    NOW_FIELD_NUMBER: _ClassVar[int]
+    HALF_LIFE_MILLIS_FIELD_NUMBER: _ClassVar[int]
+    MIN_RELEVANCE_FIELD_NUMBER: _ClassVar[int]
+    RERANK_FIELD_NUMBER: _ClassVar[int]
+    EMBEDDING_MODEL_FIELD_NUMBER: _ClassVar[int]
+    valid_at: str
+    since: str
+    until: str
+    now: str
+    half_life_millis: int
+    min_relevance: float
+    rerank: bool
+    embedding_model: str
+    def __init__(self, valid_at: _Optional[str] = ..., since: _Optional[str] = ..., until: _Optional[str] = ..., now: _Optional[str] = ..., half_life_millis: _Optional[int] = ..., min_relevance: _Optional[float] = ..., rerank: _Optional[bool] = ..., embedding_model: _Optional[str] = ...) -> None: ...
+
 class SearchRequest(_message.Message):
-    __slots__ = ("space", "query", "mode", "limit", "filter", "explain", "with_content", "vector", "consistency", "token")
+    __slots__ = ("space", "query", "mode", "limit", "filter", "explain", "with_content", "vector", "consistency", "token", "options")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
@@ -139,6 +159,7 @@ class SearchRequest(_message.Message):
     VECTOR_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
     space: str
     query: str
     mode: SearchMode
@@ -149,29 +170,44 @@ class SearchRequest(_message.Message):
     vector: _containers.RepeatedScalarFieldContainer[float]
     consistency: _engram_pb2.Consistency
     token: _engram_pb2.SessionToken
-    def __init__(self, space: _Optional[str] = ..., query: _Optional[str] = ..., mode: _Optional[_Union[SearchMode, str]] = ..., limit: _Optional[int] = ..., filter: _Optional[str] = ..., explain: _Optional[bool] = ..., with_content: _Optional[bool] = ..., vector: _Optional[_Iterable[float]] = ..., consistency: _Optional[_Union[_engram_pb2.Consistency, str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
+    options: SearchOptions
+    def __init__(self, space: _Optional[str] = ..., query: _Optional[str] = ..., mode: _Optional[_Union[SearchMode, str]] = ..., limit: _Optional[int] = ..., filter: _Optional[str] = ..., explain: _Optional[bool] = ..., with_content: _Optional[bool] = ..., vector: _Optional[_Iterable[float]] = ..., consistency: _Optional[_Union[_engram_pb2.Consistency, str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., options: _Optional[_Union[SearchOptions, _Mapping]] = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "truncated", "token")
+    __slots__ = ("hits", "truncated", "token", "nothing_relevant")
     HITS_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    NOTHING_RELEVANT_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[SearchHit]
     truncated: bool
     token: _engram_pb2.SessionToken
-    def __init__(self, hits: _Optional[_Iterable[_Union[SearchHit, _Mapping]]] = ..., truncated: _Optional[bool] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
+    nothing_relevant: bool
+    def __init__(self, hits: _Optional[_Iterable[_Union[SearchHit, _Mapping]]] = ..., truncated: _Optional[bool] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., nothing_relevant: _Optional[bool] = ...) -> None: ...
 
 class SearchHit(_message.Message):
-    __slots__ = ("id", "score", "memory", "explanation")
+    __slots__ = ("id", "score", "memory", "explanation", "relevance", "signals")
     ID_FIELD_NUMBER: _ClassVar[int]
     SCORE_FIELD_NUMBER: _ClassVar[int]
     MEMORY_FIELD_NUMBER: _ClassVar[int]
     EXPLANATION_FIELD_NUMBER: _ClassVar[int]
+    RELEVANCE_FIELD_NUMBER: _ClassVar[int]
+    SIGNALS_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     memory: _engram_pb2.Memory
     explanation: SearchExplanation
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., memory: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., explanation: _Optional[_Union[SearchExplanation, _Mapping]] = ...) -> None: ...
+    relevance: float
+    signals: _containers.RepeatedCompositeFieldContainer[Signal]
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., memory: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., explanation: _Optional[_Union[SearchExplanation, _Mapping]] = ..., relevance: _Optional[float] = ..., signals: _Optional[_Iterable[_Union[Signal, _Mapping]]] = ...) -> None: ...
+
+class Signal(_message.Message):
+    __slots__ = ("name", "value")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    value: float
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
 
 class SearchExplanation(_message.Message):
     __slots__ = ("vector", "keyword", "relevance", "activation", "path", "episodes", "support")
@@ -192,7 +228,7 @@ class SearchExplanation(_message.Message):
     def __init__(self, vector: _Optional[float] = ..., keyword: _Optional[float] = ..., relevance: _Optional[float] = ..., activation: _Optional[float] = ..., path: _Optional[_Iterable[_Union[_engram_pb2.WalkStep, _Mapping]]] = ..., episodes: _Optional[_Iterable[str]] = ..., support: _Optional[int] = ...) -> None: ...
 
 class ContextRequest(_message.Message):
-    __slots__ = ("space", "query", "tokens", "mode", "filter", "vector", "consistency", "token")
+    __slots__ = ("space", "query", "tokens", "mode", "filter", "vector", "consistency", "token", "options", "tokenizer")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     TOKENS_FIELD_NUMBER: _ClassVar[int]
@@ -201,6 +237,8 @@ class ContextRequest(_message.Message):
     VECTOR_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    TOKENIZER_FIELD_NUMBER: _ClassVar[int]
     space: str
     query: str
     tokens: int
@@ -209,19 +247,23 @@ class ContextRequest(_message.Message):
     vector: _containers.RepeatedScalarFieldContainer[float]
     consistency: _engram_pb2.Consistency
     token: _engram_pb2.SessionToken
-    def __init__(self, space: _Optional[str] = ..., query: _Optional[str] = ..., tokens: _Optional[int] = ..., mode: _Optional[_Union[SearchMode, str]] = ..., filter: _Optional[str] = ..., vector: _Optional[_Iterable[float]] = ..., consistency: _Optional[_Union[_engram_pb2.Consistency, str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
+    options: SearchOptions
+    tokenizer: str
+    def __init__(self, space: _Optional[str] = ..., query: _Optional[str] = ..., tokens: _Optional[int] = ..., mode: _Optional[_Union[SearchMode, str]] = ..., filter: _Optional[str] = ..., vector: _Optional[_Iterable[float]] = ..., consistency: _Optional[_Union[_engram_pb2.Consistency, str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., options: _Optional[_Union[SearchOptions, _Mapping]] = ..., tokenizer: _Optional[str] = ...) -> None: ...
 
 class ContextResponse(_message.Message):
-    __slots__ = ("text", "tokens", "passages", "token")
+    __slots__ = ("text", "tokens", "passages", "token", "nothing_relevant")
     TEXT_FIELD_NUMBER: _ClassVar[int]
     TOKENS_FIELD_NUMBER: _ClassVar[int]
     PASSAGES_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    NOTHING_RELEVANT_FIELD_NUMBER: _ClassVar[int]
     text: str
     tokens: int
     passages: _containers.RepeatedCompositeFieldContainer[ContextPassage]
     token: _engram_pb2.SessionToken
-    def __init__(self, text: _Optional[str] = ..., tokens: _Optional[int] = ..., passages: _Optional[_Iterable[_Union[ContextPassage, _Mapping]]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
+    nothing_relevant: bool
+    def __init__(self, text: _Optional[str] = ..., tokens: _Optional[int] = ..., passages: _Optional[_Iterable[_Union[ContextPassage, _Mapping]]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., nothing_relevant: _Optional[bool] = ...) -> None: ...
 
 class ContextPassage(_message.Message):
     __slots__ = ("id", "score", "truncated")

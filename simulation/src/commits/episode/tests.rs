@@ -184,6 +184,28 @@ fn a_younger_claim_stays_out_of_the_way_of_an_older_one() {
 }
 
 #[test]
+fn a_space_is_confirmed_while_its_first_partition_is_locked() {
+    with_cells(|run, caller, cast| {
+        let map = run.world.newest_map().unwrap();
+        let first = map.space(SPACE).unwrap().partitions[0].id;
+        // A change of the schema writes every partition.
+        let _answer = run.ask(caller, cast[0], "CREATE INDEX FOR (a:Cell) ON (a.value)");
+        let is_locked = |run: &Run| {
+            let replicas = run.world.open_replicas();
+            (replicas.iter()).any(|it| it.id() == first && !it.locks().is_empty())
+        };
+        run.require("nothing is locked", is_locked).unwrap();
+        run.world.stall(cast[0], Task::Commit);
+        let client = run.pinned[cast[1].0].clone();
+        let described = run.start(async move {
+            let described = Box::pin(client.describe_space(SPACE)).await;
+            described.is_ok_and(|it| it.confirmed)
+        });
+        assert!(run.succeeds(&described) && is_locked(run));
+    });
+}
+
+#[test]
 fn explicit_transactions_queue_for_a_record() {
     with_cells(|run, caller, cast| {
         let rivals = [cast[1]; 3].map(|host| run.send(caller, host, TRANSFER.first).0);

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::plan::{Fault, Host};
 use crate::thread::on_own_thread;
+use crate::world::Task;
 
 const SPACE: &str = "people";
 const PEOPLE: u64 = 1_000;
@@ -88,7 +89,7 @@ impl People {
         let memory = v1::Memory {
             id: id.into(),
             labels: vec!["Person".into()],
-            values: [("number".to_owned(), json!(number).into())].into(),
+            properties: [("number".to_owned(), json!(number).into())].into(),
             ..Default::default()
         };
         self.call(|client| async move {
@@ -161,6 +162,10 @@ fn at_most_two_partitions_are_asked(people: &mut People) {
         people.run(BY_ID, n);
     }
     wait(&mut people.world, PAUSE);
+    // The search for shared ids asks every partition some time after a write, and is no cost of a statement.
+    for host in 0..people.world.nodes() {
+        people.world.stall(Host(host), Task::SharedIds);
+    }
     let costs = [
         ("an id", people.highest(BY_ID, 1, |n| json!([n])), (1, 0)),
         (

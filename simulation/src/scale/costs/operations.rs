@@ -1,7 +1,7 @@
 //! The calls whose costs are counted. The answer of each has the same size in a space of any size.
 
 use engram_client::{Client, Error, SpaceClient, types as v1};
-use engram_core::types::{HashSlot, PropertyValue, SlotRange};
+use engram_core::types::{HashSlot, SlotRange};
 
 use crate::scale::workload::scattered;
 
@@ -66,7 +66,7 @@ fn note(number: u64) -> v1::Memory {
         labels: vec!["Note".into()],
         properties: [(
             "topic".to_owned(),
-            v1::PropertyValue::from(&PropertyValue::Number(topic as f64)),
+            serde_json::Value::from(topic as f64).into(),
         )]
         .into(),
         ..Default::default()

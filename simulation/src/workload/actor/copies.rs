@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_backup::{
-    ChunkEntry, ChunkHash, Chunks, PartitionEntry, Pull, PullError, RepositoryError,
+    BackupError, ChunkEntry, ChunkHash, Chunks, PartitionEntry, Pull, RepositoryError,
 };
 use engram_client::types as v1;
 use engram_client::{BatchReport, Error};
@@ -63,9 +63,9 @@ impl Actor {
         let known = before.into_iter().flat_map(|entry| &entry.chunks);
         let known = known.map(|chunk| (chunk.hash, chunk.bytes)).collect();
         let pulled = async {
-            match pull.partition(space, partition, known).await {
-                Ok((entry, _)) => Ok(entry),
-                Err(PullError::Client(error)) => Err(error),
+            match pull.partition((space, None), partition, known).await {
+                Ok(entry) => Ok(entry),
+                Err(BackupError::Client(error)) => Err(error),
                 // A panic is a violation.
                 Err(error) => panic!("a backup of partition {partition} of {space}: {error}"),
             }
@@ -206,7 +206,9 @@ impl Contents {
                 let memory = restore.memory;
                 let embedding = memory.embedding.as_ref();
                 let embedding = embedding.map_or(Vec::new(), |it| it.components().to_vec());
-                let properties = memory.properties.iter();
+                let properties =
+                    engram_core::value::PropertiesRef::new(&memory.properties, &memory.values)
+                        .iter();
                 let memory = v1::Memory {
                     id: memory.id.as_str().to_owned(),
                     content: memory.content,

@@ -160,14 +160,14 @@ fn memory(id: &str, item: &Item, expires_at_millis: Option<i64>) -> v1::Memory {
         id: id.to_owned(),
         content: item.content.clone(),
         labels: item.labels.iter().cloned().collect(),
-        values: values.map(|(key, value)| (key, value.into())).collect(),
+        properties: values.map(|(key, value)| (key, value.into())).collect(),
         expires_at_millis,
         ..Default::default()
     }
 }
 
 fn item(memory: v1::Memory) -> (String, Item) {
-    let values = memory.values.into_iter();
+    let values = memory.properties.into_iter();
     let item = Item {
         content: memory.content,
         labels: memory.labels.into_iter().collect(),

@@ -131,7 +131,7 @@ impl Settings {
     }
 
     /// Uses `region` from now on. False if it was in use already.
-    pub fn switch_region(&mut self, region: String) -> bool {
+    pub(crate) fn switch_region(&mut self, region: String) -> bool {
         let differs = last(&self.options, Key::Region).unwrap_or("us-east-1") != region;
         self.options.push((Key::Region, region));
         differs

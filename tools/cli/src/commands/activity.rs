@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{Output, table};
+use crate::terminal::output::{Output, json_with, table};
 use crate::terminal::progress::thousands;
 
 /// What a table shows of a statement. JSON has all that the cluster tells.
@@ -93,24 +93,7 @@ async fn list(client: &Client, space: &str, output: Output) -> Result<Exit, Fail
             listed.omitted
         ));
     }
-    let transaction = |it: &v1::RunningTransaction| {
-        json!({
-            "id": it.id, "node": it.node, "space": it.space, "caller": it.caller, "address": it.address,
-            "statement": it.statement, "status": it.status, "started_millis": it.started_millis,
-            "elapsed_millis": it.elapsed_millis, "memory_bytes": it.memory_bytes,
-        })
-    };
-    let job = |it: &v1::BackgroundJob| {
-        json!({
-            "kind": it.kind, "space": it.space, "done": it.done, "total": it.total, "unit": it.unit, "detail": it.detail,
-        })
-    };
-    let value = json!({
-        "transactions": Vec::from_iter(listed.transactions.iter().map(transaction)),
-        "jobs": Vec::from_iter(jobs.iter().map(job)),
-        "silent_nodes": listed.silent_nodes,
-        "omitted": listed.omitted,
-    });
+    let value = json_with(&listed, json!({ "jobs": jobs }));
     output.print(&value, || {
         format!(
             "{}\n\n{}",
@@ -206,16 +189,6 @@ async fn statements(
 ) -> Result<Exit, Failure> {
     let listed = client.statement_statistics(space, limit).await?;
     warn_of_silence(&listed.silent_nodes, output);
-    let entry = |it: &v1::StatementStatistics| {
-        json!({
-            "shape": it.shape, "space": it.space, "caller": it.caller, "calls": it.calls, "failures": it.failures,
-            "total_micros": it.total_micros, "max_micros": it.max_micros, "max_memory_bytes": it.max_memory_bytes,
-        })
-    };
-    let value = json!({
-        "statements": Vec::from_iter(listed.statements.iter().map(entry)),
-        "silent_nodes": listed.silent_nodes,
-    });
     let row = |it: &v1::StatementStatistics| {
         vec![
             time(Duration::from_micros(it.total_micros)),
@@ -231,7 +204,7 @@ async fn statements(
     let headings = [
         ">TOTAL", ">CALLS", ">FAILED", ">LONGEST", ">MEMORY", "SPACE", "CALLER", "SHAPE",
     ];
-    output.print(&value, || {
+    output.print(&json!(listed), || {
         table(&headings, listed.statements.iter().map(row))
     })?;
     Ok(Exit::Ok)

@@ -10,7 +10,6 @@ use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
 
 #[derive(Debug, Args)]
-#[non_exhaustive]
 pub struct CompactArgs {}
 
 pub async fn run(args: &ClientArgs, seams: &Seams) -> Result<Exit, Failure> {
@@ -18,18 +17,10 @@ pub async fn run(args: &ClientArgs, seams: &Seams) -> Result<Exit, Failure> {
     let mut run = [0; 8];
     seams.entropy.fill(&mut run);
     let nodes = client.compact(u64::from_le_bytes(run)).await?;
-    let node_json = |it: &v1::NodeCompaction| {
-        json!({
-            "node": it.node,
-            "bytes_before": it.bytes_before,
-            "bytes_after": it.bytes_after,
-            "problem": (!it.problem.is_empty()).then_some(&it.problem),
-        })
-    };
     let value = json!({
         "bytes_before": nodes.iter().map(|it| it.bytes_before).sum::<u64>(),
         "bytes_after": nodes.iter().map(|it| it.bytes_after).sum::<u64>(),
-        "nodes": Vec::from_iter(nodes.iter().map(node_json)),
+        "nodes": nodes,
     });
     let row = |it: &v1::NodeCompaction| {
         let numbers = [it.node, it.bytes_before, it.bytes_after].map(|it| it.to_string());

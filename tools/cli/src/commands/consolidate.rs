@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use engram_client::types as v1;
 use engram_seams::time::timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::context::ClientArgs;
-use crate::formats::decode::{invalid, utf8};
 use crate::options::period::{parse_millis, parse_period, shown};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{shorten, table};
+use crate::terminal::output::{json_with, shorten, table};
 use crate::terminal::text::escape;
+use engram_import_export::formats::decode::{invalid, utf8};
 
 /// Groups and forgotten episodes that the table shows. JSON has all.
 const SHOWN: usize = 20;
@@ -82,15 +82,15 @@ pub(crate) async fn run(args: &ConsolidateArgs, client_args: &ClientArgs) -> Res
     let space = client_args.connect()?.space(&args.space);
     if args.show_schedule || args.resume_schedule || args.every.is_some() {
         let mut schedule = match args.every {
-            Some(millis) => space.set_consolidation_schedule(millis, rules).await?,
+            Some(millis) => space.set_schedule(millis, rules, false).await?,
             None => space.consolidation_schedule().await?,
         };
         if args.resume_schedule && schedule.paused {
             let (millis, rules) = (schedule.every_millis, schedule.rules.unwrap_or_default());
-            schedule = space.set_consolidation_schedule(millis, rules).await?;
+            schedule = space.set_schedule(millis, rules, false).await?;
         }
         let text = || schedule_text(&schedule);
-        client_args.output.print(&schedule_json(&schedule), text)?;
+        client_args.output.print(&json!(schedule), text)?;
         return Ok(Exit::Ok);
     }
     let request = v1::ConsolidateRequest {
@@ -110,19 +110,10 @@ pub(crate) async fn run(args: &ConsolidateArgs, client_args: &ClientArgs) -> Res
         let message = format!("the summary of {id} was not used: no such semantic memory");
         client_args.output.warn(&message);
     }
-    let value = json!({
-        "dry_run": args.dry_run,
-        "episodes": report.episodes,
-        "skipped": report.skipped,
-        "created": report.created,
-        "extended": report.extended,
-        "consolidated": report.consolidated,
-        "summarized": report.summarized,
-        "unused_summaries": report.unused_summaries,
-        "across_scopes": report.across_scopes,
-        "groups": Vec::from_iter(groups.iter().map(group_json)),
-        "forgotten": forgotten,
-    });
+    let value = json_with(
+        &report,
+        json!({ "dry_run": args.dry_run, "groups": groups, "forgotten": forgotten }),
+    );
     let text = || report_text(args, &report, &groups, &forgotten);
     client_args.output.print(&value, text)?;
     Ok(Exit::Ok)
@@ -143,16 +134,6 @@ fn read_summaries(path: &Path) -> Result<HashMap<String, String>, Failure> {
     read().map_err(|cause| {
         let message = format!("cannot read the summaries in {}: {cause}", path.display());
         Failure::usage(message, r#"a file such as {"semantic:ID": "the summary"}"#)
-    })
-}
-
-fn group_json(group: &v1::ConsolidatedGroup) -> Value {
-    json!({
-        "id": group.id,
-        "created": group.created,
-        "episodes": group.episodes,
-        "support": group.support,
-        "excerpt": group.excerpt,
     })
 }
 
@@ -219,26 +200,6 @@ fn report_text(
         lines.push("dry run: nothing was changed".to_owned());
     }
     lines.join("\n")
-}
-
-fn schedule_json(schedule: &v1::ConsolidationSchedule) -> Value {
-    let rules = schedule.rules.as_ref().map(|rules| {
-        json!({
-            "filter": rules.filter,
-            "within": rules.within,
-            "similarity": rules.similarity,
-            "min_size": rules.min_size,
-            "forget_older_than_millis": rules.forget_older_than_millis,
-            "forget_weaker_than": rules.forget_weaker_than,
-        })
-    });
-    json!({
-        "every_millis": schedule.every_millis,
-        "rules": rules,
-        "paused": schedule.paused,
-        "last_run_millis": Some(schedule.last_run_millis).filter(|millis| *millis > 0),
-        "failure": Some(&schedule.failure).filter(|failure| !failure.is_empty()),
-    })
 }
 
 fn schedule_text(schedule: &v1::ConsolidationSchedule) -> String {

@@ -1,15 +1,14 @@
 //! `engram scopes|documents|sessions|messages`.
 
 use clap::Args;
-use engram_client::{SpaceClient, types as v1};
+use engram_client::types as v1;
 use engram_types::limits::LIST_LIMIT_MAX;
 use engram_types::time::shown;
 use serde_json::{Map, Value, json};
 
 use super::search::on_one_line;
 use crate::context::ClientArgs;
-use crate::options::point::AsOfArgs;
-use crate::options::reads::consistency;
+use crate::options::reads::ReadArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{shorten, table};
 use crate::terminal::text::escape;
@@ -18,7 +17,6 @@ use crate::terminal::text::escape;
 const PREVIEW_CHARACTERS: usize = 48;
 
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
 pub struct PagingArgs {
     /// Maximum number of entries
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
@@ -34,15 +32,9 @@ pub struct PagingArgs {
         hide_default_value = true
     )]
     page_token: String,
-    /// Read from any replica; the result may be out of date
-    #[arg(long)]
-    stale: bool,
-    #[command(flatten)]
-    past: AsOfArgs,
 }
 
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
 pub struct ContentsArgs {
     /// Name of the space
     space: String,
@@ -56,10 +48,11 @@ pub struct ContentsArgs {
     prefix: String,
     #[command(flatten)]
     paging: PagingArgs,
+    #[command(flatten)]
+    read: ReadArgs,
 }
 
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
 pub struct MessagesArgs {
     /// Name of the space
     space: String,
@@ -70,21 +63,19 @@ pub struct MessagesArgs {
     from: u32,
     #[command(flatten)]
     paging: PagingArgs,
+    #[command(flatten)]
+    read: ReadArgs,
 }
 
 /// The entries of several pages.
-struct Listed<T> {
-    entries: Vec<T>,
-    next_page_token: String,
+pub(super) struct Listed<T> {
+    pub entries: Vec<T>,
+    pub next_page_token: String,
 }
 
 impl PagingArgs {
-    async fn open(&self, name: &str, client_args: &ClientArgs) -> Result<SpaceClient, Failure> {
-        self.past.fixed(&client_args.connect()?, name).await
-    }
-
     /// `page` takes a limit and a token, and returns the entries and the next token.
-    async fn collect<T>(
+    pub(super) async fn collect<T>(
         &self,
         mut page: impl AsyncFnMut(u32, String) -> Result<(Vec<T>, String), engram_client::Error>,
     ) -> Result<Listed<T>, Failure> {
@@ -109,7 +100,7 @@ impl PagingArgs {
 }
 
 impl<T> Listed<T> {
-    fn json(&self, what: &str, entry: impl Fn(&T) -> Value) -> Value {
+    pub fn json(&self, what: &str, entry: impl Fn(&T) -> Value) -> Value {
         let token = Some(&self.next_page_token).filter(|token| !token.is_empty());
         json!({ what: Value::from_iter(self.entries.iter().map(entry)), "next_page_token": token })
     }
@@ -132,22 +123,24 @@ fn preview(text: &str) -> String {
 }
 
 pub(super) async fn scopes(args: &ContentsArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    let space = args.paging.open(&args.space, client_args).await?;
+    let space = args
+        .read
+        .past
+        .fixed(&client_args.connect()?, &args.space)
+        .await?;
     let page = async |limit, page_token| {
         let request = v1::ListScopesRequest {
             prefix: args.prefix.clone(),
             limit,
             page_token,
-            consistency: consistency(args.paging.stale),
+            consistency: args.read.consistency(),
             ..Default::default()
         };
         let page = space.list_scopes(request).await?;
         Ok((page.scopes, page.next_page_token))
     };
     let listed = args.paging.collect(page).await?;
-    let value = listed.json("scopes", |it| {
-        json!({ "name": it.name, "memories": it.memories, "documents": it.documents, "messages": it.messages })
-    });
+    let value = listed.json("scopes", |it| json!(it));
     let row = |it: &v1::ScopeSummary| {
         let counts = [it.memories, it.documents, it.messages].map(|it| it.to_string());
         [it.name.clone()].into_iter().chain(counts).collect()
@@ -161,14 +154,18 @@ pub(super) async fn documents(
     args: &ContentsArgs,
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
-    let space = args.paging.open(&args.space, client_args).await?;
+    let space = args
+        .read
+        .past
+        .fixed(&client_args.connect()?, &args.space)
+        .await?;
     let mut total = 0;
     let page = async |limit, page_token| {
         let request = v1::ListDocumentsRequest {
             prefix: args.prefix.clone(),
             limit,
             page_token,
-            consistency: consistency(args.paging.stale),
+            consistency: args.read.consistency(),
             ..Default::default()
         };
         let page = space.list_documents(request).await?;
@@ -176,17 +173,7 @@ pub(super) async fn documents(
         Ok((page.documents, page.next_page_token))
     };
     let listed = args.paging.collect(page).await?;
-    let mut value = listed.json("documents", |it| {
-        json!({
-            "id": it.id,
-            "title": it.title,
-            "origin": it.origin,
-            "chunks": it.chunks,
-            "labels": it.labels,
-            "updated_millis": it.updated_millis,
-            "preview": it.preview,
-        })
-    });
+    let mut value = listed.json("documents", |it| json!(it));
     value["total"] = total.into();
     let row = |it: &v1::DocumentSummary| {
         let chunks = match it.chunks {
@@ -219,29 +206,24 @@ pub(super) async fn sessions(
     args: &ContentsArgs,
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
-    let space = args.paging.open(&args.space, client_args).await?;
+    let space = args
+        .read
+        .past
+        .fixed(&client_args.connect()?, &args.space)
+        .await?;
     let page = async |limit, page_token| {
         let request = v1::ListSessionsRequest {
             prefix: args.prefix.clone(),
             limit,
             page_token,
-            consistency: consistency(args.paging.stale),
+            consistency: args.read.consistency(),
             ..Default::default()
         };
         let page = space.list_sessions(request).await?;
         Ok((page.sessions, page.next_page_token))
     };
     let listed = args.paging.collect(page).await?;
-    let value = listed.json("sessions", |it| {
-        json!({
-            "name": it.name,
-            "scope": Some(&it.scope).filter(|scope| !scope.is_empty()),
-            "messages": it.messages,
-            "first_millis": it.first_millis,
-            "last_millis": it.last_millis,
-            "preview": it.preview,
-        })
-    });
+    let value = listed.json("sessions", |it| json!(it));
     let has_scopes = listed.entries.iter().any(|it| !it.scope.is_empty());
     let headings = ["SCOPE", "SESSION", ">MESSAGES", "FIRST", "LAST", "BEGINS"];
     let skipped = usize::from(!has_scopes);
@@ -266,14 +248,18 @@ pub(super) async fn messages(
     args: &MessagesArgs,
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
-    let space = args.paging.open(&args.space, client_args).await?;
+    let space = args
+        .read
+        .past
+        .fixed(&client_args.connect()?, &args.space)
+        .await?;
     let page = async |limit, page_token| {
         let request = v1::ReadSessionRequest {
             session: args.session.clone(),
             from_position: args.from,
             limit,
             page_token,
-            consistency: consistency(args.paging.stale),
+            consistency: args.read.consistency(),
             ..Default::default()
         };
         let page = space.read_session(request).await?;

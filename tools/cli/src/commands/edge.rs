@@ -3,16 +3,16 @@
 use clap::{Args, ValueEnum};
 use engram_client::{Ends, types as v1};
 use engram_types::edges::SOURCE;
-use serde_json::{Value, json};
+use futures::future::LocalBoxFuture;
+use serde_json::json;
 
 use super::walk::{Around, RuleArgs, around};
 use crate::context::ClientArgs;
 use crate::options::ends::{self, EndsArgs};
-use crate::options::fields::{all_properties, parse_property};
-pub use crate::options::reads::DirectionArg;
-use crate::options::reads::consistency;
+use crate::options::fields::PropertyArgs;
+use crate::options::reads::DirectionArg;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{brief, decimal, edge_json, relation_text, table};
+use crate::terminal::output::{brief, decimal, relation_text, table};
 use crate::terminal::text::escape;
 
 #[derive(Clone, Debug, Args)]
@@ -56,16 +56,8 @@ pub struct AssociateArgs {
     /// Who or what asserts the association; sets the property "source"
     #[arg(long, value_name = "TEXT")]
     pub source: Option<String>,
-    /// Property to set; the key ends at the first '=', and the value is JSON if valid, otherwise
-    /// text. Repeatable
-    #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_property)]
-    pub properties: Vec<(String, Value)>,
-    /// Property with a text value; both are taken exactly as given. Repeatable
-    #[arg(long, num_args = 2, value_names = ["KEY", "TEXT"], allow_hyphen_values = true)]
-    pub property_text: Vec<String>,
-    /// Property with a JSON value; the key is taken exactly as given. Repeatable
-    #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
-    pub property_json: Vec<String>,
+    #[command(flatten)]
+    pub properties: PropertyArgs,
     #[command(flatten)]
     pub ends: EndsArgs,
 }
@@ -150,8 +142,7 @@ impl EdgeArgs {
 impl AssociateArgs {
     /// The write, if it has properties or replaces.
     fn edge_write(&self) -> Result<Option<v1::EdgeWrite>, Failure> {
-        let mut properties =
-            all_properties(&self.properties, &self.property_text, &self.property_json)?;
+        let mut properties = self.properties.read()?;
         if let Some(source) = &self.source
             && properties.insert(SOURCE.into(), json!(source)).is_some()
         {
@@ -180,24 +171,24 @@ impl AssociateArgs {
 }
 
 pub async fn associate(args: &AssociateArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    if let edge @ Some(_) = args.edge_write()? {
-        let request = v1::PutEdgeRequest {
+    let edge = args.edge_write()?;
+    let space = client_args.connect()?.space(&args.edge.space);
+    let write: LocalBoxFuture<'_, _> = match edge {
+        Some(_) => Box::pin(space.put_edge(v1::PutEdgeRequest {
             edge,
             ..Default::default()
-        };
-        let space = client_args.connect()?.space(&args.edge.space);
-        let done = space.put_edge_checked(request, args.ends.policy()).await?;
-        return (args.edge).report(client_args, "associated", &done.answer, Some(&done.ends));
-    }
-    let request = v1::AssociateRequest {
-        edge: Some(args.edge.edge()),
-        weight: Some(args.weight),
-        confidence: Some(args.confidence),
-        durability: args.edge.durability(),
-        ..Default::default()
+        })),
+        None => Box::pin(space.associate(v1::AssociateRequest {
+            edge: Some(args.edge.edge()),
+            weight: Some(args.weight),
+            confidence: Some(args.confidence),
+            durability: args.edge.durability(),
+            ..Default::default()
+        })),
     };
-    let space = client_args.connect()?.space(&args.edge.space);
-    let done = space.associate_checked(request, args.ends.policy()).await?;
+    let done = space
+        .check_ends(args.edge.edge(), args.ends.policy(), write)
+        .await?;
     args.edge
         .report(client_args, "associated", &done.answer, Some(&done.ends))
 }
@@ -210,8 +201,9 @@ pub async fn strengthen(args: &StrengthenArgs, client_args: &ClientArgs) -> Resu
         ..Default::default()
     };
     let space = client_args.connect()?.space(&args.edge.space);
+    let write = Box::pin(space.strengthen(request));
     let done = space
-        .strengthen_checked(request, args.ends.policy())
+        .check_ends(args.edge.edge(), args.ends.policy(), write)
         .await?;
     args.edge
         .report(client_args, "strengthened", &done.answer, Some(&done.ends))
@@ -252,21 +244,18 @@ pub async fn neighbors(args: &NeighborsArgs, client_args: &ClientArgs) -> Result
         direction: args.direction.into(),
         relations: args.rules.relations.clone(),
         limit: args.limit,
-        consistency: consistency(args.rules.stale),
+        consistency: args.rules.read.consistency(),
         ..Default::default()
     };
     let space = args
         .rules
+        .read
         .past
         .space(&client_args.connect()?, &args.space)?;
     let answer = space.neighbors(request).await?;
-    let value = json!({
-        "edges": answer.edges.iter().map(edge_json).collect::<Vec<_>>(),
-        "truncated": answer.truncated,
-    });
     client_args
         .output
-        .print(&value, || neighbors_text(args, &answer))?;
+        .print(&json!(answer), || neighbors_text(args, &answer))?;
     Ok(Exit::Ok)
 }
 

@@ -1,34 +1,19 @@
 //! `engram export`: a directory that `engram import` reads back.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{BufWriter, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
-use engram_client::{SpaceClient, types as v1};
-use engram_types::transaction::is_schema_id;
-use serde::Serialize;
+use engram_import_export::export::{Export, Written};
+use engram_import_export::formats::ExportFormat;
+use engram_import_export::formats::layout::DANGLING_EDGES;
+use engram_seams::Seams;
 use serde_json::json;
 
 use crate::context::ClientArgs;
-use crate::formats::jsonl::{EdgeLine, MemoryLine};
-use crate::formats::layout::{
-    BARE_MEMORIES, DANGLING_EDGES, EDGES, EMBEDDINGS, MANIFEST, MEMORIES, Manifest, SCHEMAS,
-    Settings,
-};
-use crate::formats::npy::NpyWriter;
-use crate::formats::record::WithTimes;
-use crate::formats::records::Kind;
-use crate::formats::{ExportFormat, Staged};
 use crate::options::point::{AsOfArgs, without_point};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::{Progress, count_associations, count_memories, rate, thousands};
 use crate::terminal::text::shell_word;
-use engram_seams::Seams;
-
-/// How often an export starts again to get one moment. Then it fails.
-const EXPORT_RESTARTS_MAX: u32 = 2;
 
 #[derive(Clone, Debug, Args)]
 pub struct ExportArgs {
@@ -59,28 +44,14 @@ pub async fn run(
     let started = seams.clock.monotonic();
     let is_present = space.name() == without_point(space.name());
     let total = is_present.then_some(described.memories + described.edges);
-    let mut restarts = 0;
-    let written = loop {
-        let mut writer = Writer::new(&args.output_dir, &settings, args.format, args.force)?;
-        let failure = match copy(&space, &mut writer, total)
-            .await
-            .and_then(|()| writer.finish())
-        {
-            Ok(written) => break written,
-            Err(failure) => failure,
-        };
-        // Other programs would take the files for a whole export.
-        for name in files_of(args.format) {
-            drop(std::fs::remove_file(args.output_dir.join(name)));
-        }
-        if failure.code != "SNAPSHOT_LOST" || restarts == EXPORT_RESTARTS_MAX {
-            return Err(failure);
-        }
-        client_args
-            .output
-            .warn("the export lost its snapshot, and starts again");
-        restarts += 1;
+    let export = Export {
+        directory: &args.output_dir,
+        format: args.format,
+        force: args.force,
+        progress: Progress::Shown.bars(),
+        warn: &|message| client_args.output.warn(message),
     };
+    let written = export.run(&space, &settings, total).await?;
     let time = seams.clock.monotonic() - started;
     let directory = args.output_dir.display().to_string();
     let command = import_command(&directory);
@@ -96,43 +67,6 @@ pub async fn run(
         .output
         .print(&value, || summary(&command, &written, time))?;
     Ok(Exit::Ok)
-}
-
-fn files_of(format: ExportFormat) -> Vec<&'static str> {
-    [
-        format.files(),
-        &[BARE_MEMORIES, DANGLING_EDGES, SCHEMAS, MANIFEST],
-    ]
-    .concat()
-}
-
-async fn copy(space: &SpaceClient, writer: &mut Writer, total: Option<u64>) -> Result<(), Failure> {
-    let request = v1::ExportRequest {
-        memories: true,
-        embeddings: true,
-        edges: true,
-        ..Default::default()
-    };
-    let bar = Progress::Shown.bar("export", total);
-    let mut stream = space.export_with_dangling_edges(request).await?;
-    while let Some(batch) = stream.next().await? {
-        bar.inc((batch.memories.len() + batch.edges.len()) as u64);
-        batch
-            .memories
-            .into_iter()
-            .try_for_each(|memory| writer.memory(memory))?;
-        let targets: BTreeSet<String> = batch.edges.iter().map(|edge| edge.to.clone()).collect();
-        let targets = Vec::from_iter(targets);
-        let missing = space
-            .missing(&targets, v1::Consistency::Linearizable)
-            .await?;
-        let missing = BTreeSet::from_iter(missing);
-        for edge in &batch.edges {
-            writer.edge(edge, missing.contains(&edge.to))?;
-        }
-    }
-    bar.finish();
-    Ok(())
 }
 
 fn import_command(directory: &str) -> String {
@@ -161,334 +95,4 @@ fn summary(command: &str, written: &Written, time: std::time::Duration) -> Strin
         time.as_secs_f64(),
         rate(memories + written.edges, time),
     )
-}
-
-#[derive(Serialize)]
-struct WithProperties<'a> {
-    #[serde(flatten)]
-    line: &'a EdgeLine,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    properties: BTreeMap<String, serde_json::Value>,
-}
-
-/// The files of an export.
-struct Writer {
-    directory: PathBuf,
-    dimension: usize,
-    manifest: Manifest,
-    body: Body,
-    /// JSON Lines in every format, since other tools refuse an edge without its target.
-    dangling: Option<BufWriter<File>>,
-    /// Also JSON Lines in every format.
-    schemas: Option<BufWriter<File>>,
-    written: Written,
-}
-
-enum Body {
-    Lines {
-        memories: BufWriter<File>,
-        embeddings: NpyWriter<BufWriter<File>>,
-        bare: Option<BufWriter<File>>,
-        edges: BufWriter<File>,
-    },
-    Staged(Staged),
-}
-
-/// What was written.
-#[derive(Clone, Debug, Default, PartialEq)]
-struct Written {
-    /// Memories with an embedding.
-    memories: u64,
-    /// Memories without one.
-    bare: u64,
-    /// Associations whose target exists.
-    edges: u64,
-    dangling: u64,
-}
-
-impl Writer {
-    fn new(
-        directory: &Path,
-        space: &v1::Space,
-        format: ExportFormat,
-        force: bool,
-    ) -> Result<Self, Failure> {
-        std::fs::create_dir_all(directory).map_err(|error| at(directory, &error))?;
-        for name in files_of(format) {
-            let path = directory.join(name);
-            if path.exists() && !force {
-                let message = format!("{} already exists", path.display());
-                return Err(Failure::usage(message, "another --output-dir, or --force"));
-            }
-        }
-        let manifest = Manifest {
-            complete: false,
-            files: format.files().iter().copied().map(String::from).collect(),
-            settings: Settings::of(space),
-        };
-        manifest
-            .write(directory)
-            .map_err(|error| at(&directory.join(MANIFEST), &error))?;
-        // An earlier export may have left files that this one does not write.
-        for name in [BARE_MEMORIES, DANGLING_EDGES, SCHEMAS] {
-            drop(std::fs::remove_file(directory.join(name)));
-        }
-        let dimension = space.dimension as usize;
-        let body = match Staged::new(format, directory).map_err(|error| at(directory, &error))? {
-            Some(staged) => Body::Staged(staged),
-            None => Body::Lines {
-                memories: create(directory, MEMORIES)?,
-                embeddings: NpyWriter::new(create(directory, EMBEDDINGS)?, dimension)?,
-                bare: None,
-                edges: create(directory, EDGES)?,
-            },
-        };
-        Ok(Self {
-            directory: directory.to_owned(),
-            dimension,
-            manifest,
-            body,
-            dangling: None,
-            schemas: None,
-            written: Written::default(),
-        })
-    }
-
-    fn memory(&mut self, mut memory: v1::Memory) -> Result<(), Failure> {
-        if is_schema_id(&memory.id) {
-            let line = WithTimes {
-                created_millis: Some(memory.created_millis),
-                updated_millis: memory.updated_millis,
-                line: &MemoryLine::of(memory),
-            };
-            return write_line(created(&mut self.schemas, &self.directory, SCHEMAS)?, &line);
-        }
-        match memory.embedding.len() {
-            0 => self.written.bare += 1,
-            actual if actual == self.dimension => self.written.memories += 1,
-            actual => {
-                let message = format!(
-                    "the embedding of memory {:?} has dimension {actual}, but the space has {}",
-                    memory.id, self.dimension
-                );
-                return Err(Failure::new(
-                    Exit::Unavailable,
-                    message,
-                    "engram verify SPACE --deep",
-                ));
-            }
-        }
-        let row = match self.body {
-            Body::Lines { .. } => std::mem::take(&mut memory.embedding),
-            Body::Staged(_) => Vec::new(),
-        };
-        let line = WithTimes {
-            created_millis: Some(memory.created_millis),
-            updated_millis: memory.updated_millis,
-            line: &MemoryLine::of(memory),
-        };
-        match &mut self.body {
-            Body::Staged(staged) => Ok(staged.add(Kind::Memories, &line)?),
-            Body::Lines { bare, .. } if row.is_empty() => {
-                write_line(created(bare, &self.directory, BARE_MEMORIES)?, &line)
-            }
-            Body::Lines {
-                memories,
-                embeddings,
-                ..
-            } => {
-                embeddings.write_row(&row)?;
-                write_line(memories, &line)
-            }
-        }
-    }
-
-    fn edge(&mut self, edge: &v1::Edge, is_dangling: bool) -> Result<(), Failure> {
-        match is_dangling {
-            true => self.written.dangling += 1,
-            false => self.written.edges += 1,
-        }
-        let mut properties = edge.json_properties();
-        let mut lines = EdgeLine::of(edge);
-        // Another database would make a relationship of each line.
-        let is_one_row = matches!(&self.body, Body::Staged(it) if it.is_for_database());
-        if is_one_row && !is_dangling && lines.len() > 1 {
-            lines.truncate(1);
-            lines[0].confidence = Some(edge.stored().1);
-        }
-        lines.iter().try_for_each(|line| {
-            // The first line of an association carries its properties.
-            let properties = std::mem::take(&mut properties);
-            let line = WithTimes {
-                line: &WithProperties { line, properties },
-                created_millis: None,
-                updated_millis: edge.updated_millis,
-            };
-            match &mut self.body {
-                _ if is_dangling => write_line(
-                    created(&mut self.dangling, &self.directory, DANGLING_EDGES)?,
-                    &line,
-                ),
-                Body::Lines { edges, .. } => write_line(edges, &line),
-                Body::Staged(staged) => Ok(staged.add(Kind::Edges, &line)?),
-            }
-        })
-    }
-
-    fn finish(mut self) -> Result<Written, Failure> {
-        let (mut files, bare) = match self.body {
-            Body::Lines {
-                memories,
-                embeddings,
-                bare,
-                edges,
-            } => (vec![memories, edges, embeddings.finish()?], bare),
-            Body::Staged(staged) => {
-                let failed =
-                    |error| Failure::usage(format!("{}: {error}", self.directory.display()), "");
-                (staged.finish(&self.directory).map_err(failed)?, None)
-            }
-        };
-        for (name, file) in [
-            (BARE_MEMORIES, bare),
-            (DANGLING_EDGES, self.dangling),
-            (SCHEMAS, self.schemas),
-        ] {
-            if let Some(file) = file {
-                self.manifest.files.push(name.to_owned());
-                files.push(file);
-            }
-        }
-        // The manifest must not claim data that a power cut could still take.
-        for mut file in files {
-            let synced = file.flush().and_then(|()| file.get_ref().sync_all());
-            synced.map_err(|error| at(&self.directory, &error))?;
-        }
-        self.manifest.complete = true;
-        self.manifest
-            .write(&self.directory)
-            .map_err(|error| at(&self.directory, &error))?;
-        Ok(self.written)
-    }
-}
-
-fn at(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::usage(
-        format!("{}: {error}", path.display()),
-        "another --output-dir",
-    )
-}
-
-fn create(directory: &Path, name: &str) -> Result<BufWriter<File>, Failure> {
-    let path = directory.join(name);
-    File::create(&path)
-        .map(BufWriter::new)
-        .map_err(|error| at(&path, &error))
-}
-
-/// An optional file, which is created at its first use.
-fn created<'a>(
-    file: &'a mut Option<BufWriter<File>>,
-    directory: &Path,
-    name: &str,
-) -> Result<&'a mut BufWriter<File>, Failure> {
-    Ok(match file {
-        Some(file) => file,
-        None => file.insert(create(directory, name)?),
-    })
-}
-
-fn write_line(file: &mut BufWriter<File>, line: &impl Serialize) -> Result<(), Failure> {
-    let write = || -> std::io::Result<()> {
-        serde_json::to_writer(&mut *file, line)?;
-        file.write_all(b"\n")
-    };
-    let mut write = write;
-    Ok(write()?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::formats::jsonl::{Embeddings, parse};
-    use crate::formats::lines::Lines;
-    use crate::formats::npy::NpyReader;
-
-    fn memory(id: &str, embedding: Vec<f32>) -> v1::Memory {
-        v1::Memory {
-            id: id.into(),
-            content: "c".into(),
-            embedding,
-            ..Default::default()
-        }
-    }
-
-    #[test]
-    fn an_export_reads_back_row_by_line() {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let space = v1::Space {
-            dimension: 2,
-            ..Default::default()
-        };
-        let mut writer = Writer::new(directory.path(), &space, ExportFormat::Jsonl, false)
-            .expect("an empty directory");
-        let memories = [
-            memory("a", vec![1.0, 2.0]),
-            memory("b", vec![]),
-            memory("c", vec![3.0, 4.0]),
-        ];
-        for memory in memories.clone() {
-            writer.memory(memory).expect("writable");
-        }
-        let edge = v1::Edge {
-            from: "a".into(),
-            to: "c".into(),
-            relation: "r".into(),
-            weight: 0.5,
-            evidence: 1.5,
-            ..Default::default()
-        };
-        writer.edge(&edge, false).expect("writable");
-        let written = writer.finish().expect("writable");
-        assert_eq!(
-            written,
-            Written {
-                memories: 2,
-                bare: 1,
-                edges: 1,
-                dangling: 0
-            }
-        );
-
-        let open = |name: &str| {
-            std::io::BufReader::new(File::open(directory.path().join(name)).expect("written"))
-        };
-        let mut rows = NpyReader::new(open(EMBEDDINGS)).expect("a .npy");
-        let mut lines = Lines::new(open(MEMORIES));
-        let embeddings = Embeddings {
-            dimension: 2,
-            metric: engram_types::model::Metric::L2,
-        };
-        for expected in [&memories[0], &memories[2]] {
-            let line = lines
-                .next_line()
-                .expect("readable")
-                .expect("a line")
-                .text
-                .expect("text");
-            let row = rows.next_row().expect("readable");
-            let line = parse::<MemoryLine>(line).expect("JSON");
-            assert_eq!(line.into_memory(row, embeddings).as_ref(), Ok(expected));
-        }
-        assert!(rows.next_row().expect("the end").is_none());
-        let again = Writer::new(directory.path(), &space, ExportFormat::Jsonl, false)
-            .err()
-            .map(|failure| failure.exit);
-        assert_eq!(
-            again,
-            Some(Exit::Usage),
-            "files are not overwritten unasked"
-        );
-        assert!(Writer::new(directory.path(), &space, ExportFormat::Jsonl, true).is_ok());
-    }
 }

@@ -15,7 +15,6 @@ use crate::terminal::output::{Output, table, verbatim};
 use crate::terminal::text::escape;
 
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
 pub struct FileArgs {
     #[command(subcommand)]
     command: FileCommand,
@@ -173,7 +172,7 @@ fn print_location(
     value["local_path"] = path.into();
     match output {
         Output::Json => output.print(&value, String::new)?,
-        Output::Table | Output::Dot => exact_line(path)?,
+        Output::Table | Output::Dot | Output::Csv => exact_line(path)?,
     }
     Ok(Exit::Ok)
 }

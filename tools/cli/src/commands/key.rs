@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::context::ClientArgs;
 use crate::options::period::parse_millis;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{Output, note, table};
+use crate::terminal::output::{Output, json_with, note, table};
 use crate::terminal::text::shell_word;
 
 #[derive(Clone, Debug, Args)]
@@ -166,18 +166,7 @@ fn role_name(key: &v1::ApiKey) -> &'static str {
 }
 
 fn key_json(key: &v1::ApiKey, state: &str) -> Value {
-    let unless_zero = |number: u64| (number > 0).then_some(number);
-    json!({
-        "name": key.name,
-        "role": role_name(key),
-        "spaces": key.spaces,
-        "rate": unless_zero(key.rate.into()),
-        "device_rate": unless_zero(key.device_rate.into()),
-        "created_millis": key.created_millis,
-        "expires_millis": unless_zero(key.expires_millis),
-        "revoked_millis": unless_zero(key.revoked_millis),
-        "state": state,
-    })
+    json_with(key, json!({ "role": role_name(key), "state": state }))
 }
 
 fn row(key: &v1::ApiKey, state: &str) -> Vec<String> {

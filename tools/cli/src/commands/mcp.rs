@@ -1,13 +1,11 @@
 //! `engram mcp`: serves memory to an agent. Standard output belongs to the protocol.
 
-use std::fs::File;
-use std::io::{IsTerminal as _, Read as _};
+use std::io::IsTerminal as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::parser::ValueSource;
-use clap::{ArgMatches, Args};
+use clap::Args;
 use engram_mcp::limits::{FILE_BYTES_MAX, PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
 use engram_mcp::{Error, HttpListener, HttpOptions, MemoryFile, Options, Server};
 use engram_seams::signals;
@@ -70,13 +68,8 @@ pub struct McpArgs {
 }
 
 /// Serves until standard input ends, or until SIGTERM or SIGINT.
-pub(super) async fn run(
-    args: &McpArgs,
-    matches: Option<&ArgMatches>,
-    client: &ClientArgs,
-    open: Option<Open>,
-) -> Result<Exit, Failure> {
-    if client.is_pack() && !args.read_only {
+pub(super) async fn run(args: &McpArgs, client: &ClientArgs, open: Open) -> Result<Exit, Failure> {
+    if client.pack.is_some() && !args.read_only {
         return Err(Failure::usage(
             "a pack is read-only",
             "the same command with --read-only",
@@ -89,9 +82,6 @@ pub(super) async fn run(
         Some(address) => Some(listen(args, address).await?),
         None => None,
     };
-    let Some(open) = open else {
-        return Box::pin(serve(args, matches, client, files, listener)).await;
-    };
     let mut client = client.clone();
     client.local = client.local.as_deref().map(expand_home);
     let usage = match args.read_only {
@@ -99,14 +89,13 @@ pub(super) async fn run(
         false => DatabaseUse::Create,
     };
     client.open_local(usage, open).await?;
-    let ended = Box::pin(serve(args, matches, &client, files, listener)).await;
+    let ended = Box::pin(serve(args, &client, files, listener)).await;
     client.close_local().await;
     ended
 }
 
 async fn serve(
     args: &McpArgs,
-    matches: Option<&ArgMatches>,
     client: &ClientArgs,
     files: Vec<MemoryFile>,
     listener: Option<HttpListener>,
@@ -121,9 +110,7 @@ async fn serve(
     options.read_only = args.read_only;
     options.page_bytes = args.page_bytes;
     options.cypher = args.cypher;
-    let deadline = matches.and_then(|it| it.value_source("deadline"));
-    options.query_deadline =
-        (deadline == Some(ValueSource::DefaultValue)).then_some(QUERY_DEADLINE);
+    options.query_deadline = client.has_default_deadline.then_some(QUERY_DEADLINE);
     options.code_space.clone_from(&args.code);
     if let Some(path) = &args.code_path {
         options.code_path = expand_home(path);
@@ -134,7 +121,7 @@ async fn serve(
         (Some(scope), None) => client.connect()?.with_scope(scope),
         (None, _) => client.connect()?,
     };
-    if client.is_pack() && options.space.is_none() {
+    if client.pack.is_some() && options.space.is_none() {
         options.space = connected.list_spaces().await?.pop().map(|it| it.name);
     }
     let server = Server::open(connected, options).await;
@@ -236,15 +223,8 @@ async fn listen(args: &McpArgs, address: SocketAddr) -> Result<HttpListener, Fai
 }
 
 fn read_file(path: &Path) -> Result<MemoryFile, Failure> {
-    let mut bytes = Vec::new();
-    File::open(expand_home(path))
-        .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|error| unusable(path, error))?;
-    if bytes.len() > FILE_BYTES_MAX {
-        let reason = format!("it has more than {} MiB; split it", FILE_BYTES_MAX >> 20);
-        return Err(unusable(path, reason));
-    }
-    let text = text::decode(&bytes).map_err(|error| unusable(path, error))?;
+    let text = text::read_file(&expand_home(path), FILE_BYTES_MAX as u64);
+    let text = text.map_err(|error| unusable(path, error))?;
     MemoryFile::parse(&text).map_err(|error| unusable(path, error))
 }
 

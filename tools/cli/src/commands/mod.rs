@@ -2,7 +2,7 @@
 
 mod activity;
 mod add;
-pub mod backup;
+mod backup;
 mod bench;
 pub mod cluster;
 mod code;
@@ -10,61 +10,59 @@ mod compact;
 mod console;
 mod consolidate;
 mod contents;
-pub mod edge;
-pub mod export;
+mod edge;
+mod export;
 mod file;
-pub mod history;
-pub mod import;
+mod history;
+mod import;
 mod key;
 mod list;
 mod mcp;
 pub mod memory;
-#[doc(hidden)]
 pub mod pack;
 mod query;
 mod quota;
 mod reaches;
-pub mod recall;
+mod recall;
 mod reindex;
 mod replace_edges;
 pub mod search;
-pub mod space;
+mod space;
 pub mod spread;
 mod supersede;
-pub mod sync;
+mod sync;
 mod update;
-pub mod walk;
+mod walk;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Subcommand};
 use engram_seams::Seams;
+use engram_types::scope::Scope;
 use futures::future::LocalBoxFuture;
 
 use crate::context::{ClientArgs, DatabaseUse, Open, WithClient};
-use crate::options::scope;
+use crate::options::scope::Scoped;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::help::Group;
 use crate::terminal::output::Output;
 
 /// An `async fn` is compiled in the crate that polls it. Behind this type it is compiled only here.
-#[doc(hidden)]
 pub type Running<'a> = LocalBoxFuture<'a, Result<Exit, Failure>>;
 
 /// The rows stand in their groups of `engram --help`. A row is the help text, the arguments and the
-/// call that runs the command. Two parts are optional: `database`, unless the command needs an
-/// existing one, and `accepts_dot` for `--output dot`.
+/// call that runs the command. Three parts are optional: `Scoped` for `--scope`, `database`, unless
+/// the command needs an existing one, and `accepts_dot` for `--output dot`.
 macro_rules! commands {
-    (|$args:ident, $client:ident, $seams:ident, $open:ident, $matches:ident| $($group:ident {$(
-        $(#[$help:meta])* $name:ident($type:ty) => $run:expr
+    (|$args:ident, $client:ident, $seams:ident, $open:ident| $($group:ident {$(
+        $(#[$help:meta])* $name:ident($type:ty $(, $scoped:ident)?) => $run:expr
         $(, database: $database:expr)? $(, accepts_dot: $dot:literal)?;
     )*})*) => {
         #[derive(Debug, Subcommand)]
-        #[non_exhaustive]
         pub enum ClientCommand {
             $($(
                 $(#[$help])*
                 #[command(display_order = Group::$group as usize)]
-                $name(WithClient<$type>),
+                $name(WithClient<$type $(, $scoped)?>),
             )*)*
         }
 
@@ -77,18 +75,24 @@ macro_rules! commands {
                 }
             }
 
-            pub fn client_mut(&mut self) -> &mut ClientArgs {
+            fn client_mut(&mut self) -> &mut ClientArgs {
                 match self {
                     $($(Self::$name(with) => &mut with.client,)*)*
                 }
             }
 
-            #[must_use]
             #[allow(unused_variables, reason = "not every row looks at its arguments")]
-            pub fn database_use(&self) -> DatabaseUse {
+            fn database_use(&self) -> DatabaseUse {
                 match self {
                     $($($(Self::$name(WithClient { args: $args, .. }) => $database,)?)*)*
                     _ => DatabaseUse::Existing,
+                }
+            }
+
+            fn scope(&self) -> Option<Scope> {
+                match self {
+                    $($($(Self::$name(WithClient { shared: $scoped { scope }, .. }) => scope.clone(),)?)*)*
+                    _ => None,
                 }
             }
 
@@ -99,7 +103,7 @@ macro_rules! commands {
                 }
             }
 
-            fn dispatch<'a>(&'a self, $seams: &'a Seams, $open: Option<Open>, $matches: Option<&'a ArgMatches>) -> Running<'a> {
+            fn dispatch<'a>(&'a self, $seams: &'a Seams, $open: Open) -> Running<'a> {
                 let $client = self.client();
                 #[allow(unused_variables, reason = "not every command has arguments")]
                 match self {
@@ -111,7 +115,7 @@ macro_rules! commands {
 }
 
 commands! {
-    |args, client, seams, open, matches|
+    |args, client, seams, open|
     Start {
         /// Chunk, embed and link text files, directories and JSON Lines
         ///
@@ -123,72 +127,55 @@ commands! {
         /// keys become properties.
         /// A line of --messages is {"id", "session", "time", "speaker", "role", "text"}. Only "text" or
         /// "content" is required. Adding a longer transcript again adds only its new turns.
-        #[command(arg = scope::arg())]
-        Add(add::AddArgs) => add::run(args, client, seams),
+        Add(add::AddArgs, Scoped) => add::run(args, client, seams),
             database: DatabaseUse::Create;
         /// Find the memories that answer a question in words
-        #[command(arg = scope::arg())]
-        Search(search::SearchArgs) => search::search(args, client);
+        Search(search::SearchArgs, Scoped) => search::search(args, client);
         /// Print the passages that answer a question, within a token budget
-        #[command(arg = scope::arg())]
-        Context(search::ContextArgs) => search::context(args, client);
+        Context(search::ContextArgs, Scoped) => search::context(args, client);
         /// Serve memory to an agent over the Model Context Protocol
         ///
         /// Offers the nine tools of the reference memory server, and remember, search, context, related, list,
         /// read_session and forget. It speaks on standard input and output unless --http is given, and creates its
         /// space if that is missing.
-        #[command(arg = scope::arg())]
-        Mcp(mcp::McpArgs) => mcp::run(args, matches, client, open),
+        Mcp(mcp::McpArgs, Scoped) => mcp::run(args, client, open),
             // It opens the directory itself, after it has checked its arguments.
             database: DatabaseUse::None, accepts_dot: true;
     }
     Memories {
         /// Store a memory
-        #[command(arg = scope::arg())]
-        Remember(memory::RememberArgs) => memory::remember(args, client);
+        Remember(memory::RememberArgs, Scoped) => memory::remember(args, client);
         /// Show memories by id
-        #[command(arg = scope::arg())]
-        Get(memory::GetArgs) => memory::get(args, client);
+        Get(memory::GetArgs, Scoped) => memory::get(args, client);
         /// Change the named fields of a memory and keep the rest
-        #[command(arg = scope::arg())]
-        Update(update::UpdateArgs) => update::run(args, client);
+        Update(update::UpdateArgs, Scoped) => update::run(args, client);
         /// Make a memory a new version of the fact that another one states
         ///
         /// The earlier one is valid until the later one begins, so a search finds the one that holds at its time.
         /// Nothing is deleted. Versions may arrive in any order.
-        #[command(arg = scope::arg())]
-        Supersede(supersede::SupersedeArgs) => supersede::run(args, client);
+        Supersede(supersede::SupersedeArgs, Scoped) => supersede::run(args, client);
         /// List the memories that match a filter
-        #[command(arg = scope::arg())]
-        List(list::ListArgs) => list::list(args, client);
+        List(list::ListArgs, Scoped) => list::list(args, client);
         /// Count the memories that match a filter
-        #[command(arg = scope::arg())]
-        Count(list::CountArgs) => list::count(args, client);
+        Count(list::CountArgs, Scoped) => list::count(args, client);
         /// List the scopes of a space, with what each holds
-        #[command(arg = scope::arg())]
-        Scopes(contents::ContentsArgs) => contents::scopes(args, client);
+        Scopes(contents::ContentsArgs, Scoped) => contents::scopes(args, client);
         /// List the documents of a space
-        #[command(arg = scope::arg())]
-        Documents(contents::ContentsArgs) => contents::documents(args, client);
+        Documents(contents::ContentsArgs, Scoped) => contents::documents(args, client);
         /// List the conversations of a space
-        #[command(arg = scope::arg())]
-        Sessions(contents::ContentsArgs) => contents::sessions(args, client);
+        Sessions(contents::ContentsArgs, Scoped) => contents::sessions(args, client);
         /// Print the messages of a conversation, in the order spoken
-        #[command(arg = scope::arg())]
-        Messages(contents::MessagesArgs) => contents::messages(args, client);
+        Messages(contents::MessagesArgs, Scoped) => contents::messages(args, client);
         /// Remove a memory, or all that match a filter, with their associations
-        #[command(arg = scope::arg())]
-        Forget(memory::ForgetArgs) => memory::forget(args, client);
+        Forget(memory::ForgetArgs, Scoped) => memory::forget(args, client);
         /// Find the memories nearest to a vector or to another memory
-        #[command(arg = scope::arg())]
-        Recall(recall::RecallArgs) => recall::run(args, client);
+        Recall(recall::RecallArgs, Scoped) => recall::run(args, client);
         /// Group similar episodes into semantic memories, once or on a schedule
         ///
         /// A semantic memory has the centroid of its episodes, the most central text, and an association
         /// instance_of from each. A second run changes nothing, and one that was interrupted can be repeated.
         /// Episodes are kept unless --forget-older-than is given.
-        #[command(arg = scope::arg())]
-        Consolidate(consolidate::ConsolidateArgs) => consolidate::run(args, client);
+        Consolidate(consolidate::ConsolidateArgs, Scoped) => consolidate::run(args, client);
     }
     Graph {
         /// Run Cypher: a statement, a file of statements, or an interactive shell
@@ -197,39 +184,30 @@ commands! {
         /// own, except with --transaction or between the lines :begin and :commit. A file stops at its first
         /// error, and what was committed before that stays. With --output json, each statement prints one
         /// line: {"columns": [..], "rows": [[..]]}, with "changes" and "plan" if it has any.
-        #[command(arg = scope::arg(), mut_arg("output", query::with_csv), mut_arg("deadline", query::with_long_default))]
-        Query(query::QueryArgs) => query::run(args, matches, client);
+        #[command(mut_arg("output", query::with_csv), mut_arg("deadline", query::with_long_default))]
+        Query(query::QueryArgs, Scoped) => query::run(args, client);
         /// Associate one memory with another
-        #[command(arg = scope::arg())]
-        Associate(edge::AssociateArgs) => edge::associate(args, client);
+        Associate(edge::AssociateArgs, Scoped) => edge::associate(args, client);
         /// Add evidence of weight 1 to an association
-        #[command(arg = scope::arg())]
-        Strengthen(edge::StrengthenArgs) => edge::strengthen(args, client);
+        Strengthen(edge::StrengthenArgs, Scoped) => edge::strengthen(args, client);
         /// Remove an association
-        #[command(arg = scope::arg())]
-        Dissociate(edge::EdgeArgs) => edge::dissociate(args, client);
+        Dissociate(edge::EdgeArgs, Scoped) => edge::dissociate(args, client);
         /// Atomically replace those outgoing associations of a memory that have a given source
         ///
         /// Associations with another source, or none, are never changed. Without new associations, the
         /// command only removes.
-        #[command(arg = scope::arg())]
-        ReplaceEdges(replace_edges::ReplaceEdgesArgs) => replace_edges::run(args, client);
+        ReplaceEdges(replace_edges::ReplaceEdgesArgs, Scoped) => replace_edges::run(args, client);
         /// Show a memory's associations, or the memories within a number of hops
-        #[command(arg = scope::arg())]
-        Neighbors(edge::NeighborsArgs) => edge::neighbors(args, client);
+        Neighbors(edge::NeighborsArgs, Scoped) => edge::neighbors(args, client);
         /// Find the shortest or the strongest path between two memories
-        #[command(arg = scope::arg())]
-        Path(walk::PathArgs) => walk::path(args, client),
+        Path(walk::PathArgs, Scoped) => walk::path(args, client),
             accepts_dot: true;
         /// Say whether any path of associations leads from one memory to another
-        #[command(arg = scope::arg())]
-        Reaches(reaches::ReachesArgs) => reaches::run(args, client);
+        Reaches(reaches::ReachesArgs, Scoped) => reaches::run(args, client);
         /// Show the connected component of a memory
-        #[command(arg = scope::arg())]
-        Component(walk::ComponentArgs) => walk::component(args, client);
+        Component(walk::ComponentArgs, Scoped) => walk::component(args, client);
         /// Spread activation along associations
-        #[command(arg = scope::arg())]
-        Spread(spread::SpreadArgs) => spread::run(args, client),
+        Spread(spread::SpreadArgs, Scoped) => spread::run(args, client),
             accepts_dot: true;
     }
     History {
@@ -237,25 +215,21 @@ commands! {
         ///
         /// The watch resumes by itself after a node fails. With --output json, each change is one line, and
         /// a line of kind "cursor" follows the changes that it covers.
-        #[command(arg = scope::arg())]
-        Watch(history::watch::WatchArgs) => history::watch::run(args, client);
+        Watch(history::watch::WatchArgs, Scoped) => history::watch::run(args, client);
         /// Show the changes of a memory, the newest first
-        #[command(arg = scope::arg())]
-        History(history::versions::HistoryArgs) => history::versions::run(args, client);
+        History(history::versions::HistoryArgs, Scoped) => history::versions::run(args, client);
         /// Create, list and drop tags, which name a state of a space
         Tag(history::pins::TagArgs) => history::pins::tag(args, client);
         /// Create, list and drop branches; every command takes SPACE@BRANCH as its space
         Branch(history::pins::BranchArgs) => history::pins::branch(args, client);
         /// Show what differs between two states of a space and its branches
-        #[command(arg = scope::arg())]
-        Diff(history::diff::DiffArgs) => history::diff::run(args, client);
+        Diff(history::diff::DiffArgs, Scoped) => history::diff::run(args, client);
         /// Merge a branch into its parent, or a parent into its branch
         ///
         /// While conflicts are open, nothing is changed and the exit code is 1. The target is "ours".
         Merge(history::merge::MergeArgs) => history::merge::merge(args, client);
         /// Undo all changes since a point, as new changes
-        #[command(arg = scope::arg())]
-        Revert(history::merge::RevertArgs) => history::merge::revert(args, client);
+        Revert(history::merge::RevertArgs, Scoped) => history::merge::revert(args, client);
         /// Work offline in a directory, and sync it with a cluster
         ///
         /// --local names this device's directory, and --endpoint the cluster. A sync that leaves conflicts open
@@ -265,9 +239,9 @@ commands! {
     }
     Data {
         /// Create, list, describe, alter and drop spaces
-        Space(space::SpaceArgs) => space::run_parsed(args, matches, client, seams),
+        Space(space::SpaceArgs) => space::run(args, client, seams),
             database: args.database_use();
-        /// Switch the vector index of a space and its branches to other codes
+        /// Switch the vector index of a space and its branches to another quantization
         ///
         /// The new index is built while the old one answers. Scores do not change. Ctrl-C only ends the wait, and
         /// `engram space describe` shows the progress.
@@ -284,12 +258,10 @@ commands! {
         /// .npy file (float16, float32 or float64) belongs to memory i; blank lines do not count. Any
         /// input may be a pipe, - for standard input, or compressed with gzip.
         /// A file of `engram diff` is applied as a whole, and can be applied again.
-        #[command(arg = scope::arg())]
-        Import(import::ImportArgs) => import::run(args, client, seams),
+        Import(import::ImportArgs, Scoped) => import::run(args, client, seams),
             database: args.database_use();
         /// Export a space to a directory that `engram import` can read
-        #[command(arg = scope::arg())]
-        Export(export::ExportArgs) => export::run(args, client, seams);
+        Export(export::ExportArgs, Scoped) => export::run(args, client, seams);
         /// Find the file that a memory refers to, in this machine's git clones
         File(file::FileArgs) => file::run(args, client),
             database: args.database_use();
@@ -318,11 +290,10 @@ commands! {
         /// it serves, and prints the bytes before and after. The exit code is 1 if a node could not finish.
         Compact(compact::CompactArgs) => compact::run(client, seams);
         /// Back up spaces to a directory; list, check and remove backups
-        Backup(backup::BackupArgs) => backup::run_parsed(args, matches, client, seams),
+        Backup(backup::BackupArgs) => backup::run(args, client, seams),
             database: args.database_use();
         /// Create spaces from a backup, with their keys, quotas, schedules and devices, or one from a pack
-        #[command(arg = backup::identity_arg(), args = backup::part_args(), arg = backup::as_of_arg(), arg = scope::arg())]
-        Restore(backup::RestoreArgs) => backup::restore_parsed(args, (matches, open), client, seams),
+        Restore(backup::RestoreArgs, Scoped) => backup::restore(args, open, client, seams),
             database: args.database_use();
         /// Measure throughput and latency with synthetic data in a scratch space
         ///
@@ -336,22 +307,13 @@ commands! {
         /// Create, list and revoke API keys, which give access to some spaces
         Key(key::KeyArgs) => key::run(args, client, seams);
         /// Show or set the limits on the size of a space, or of its scopes
-        #[command(arg = scope::arg())]
-        Quota(quota::QuotaArgs) => quota::run(args, client);
+        Quota(quota::QuotaArgs, Scoped) => quota::run(args, client);
     }
 }
 
 impl ClientCommand {
-    /// # Errors
-    /// The failure that the command ends with; the caller prints it.
-    pub async fn run(&self, seams: &Seams) -> Result<Exit, Failure> {
-        self.check_output()?;
-        self.dispatch(seams, None, None).await
-    }
-
     /// Runs the command that was parsed from `matches`, on its directory if it names one.
-    #[doc(hidden)]
-    pub fn run_parsed<'a>(
+    pub fn run<'a>(
         &'a mut self,
         matches: &'a ArgMatches,
         seams: &'a Seams,
@@ -360,7 +322,7 @@ impl ClientCommand {
         Box::pin(async move {
             // A sync uses both the directory and the cluster.
             if let Self::Sync(sync) = self {
-                if matches.contains_id("pack") {
+                if sync.client.pack.is_some() {
                     return Err(Failure::usage(
                         "a pack is read-only, and cannot sync",
                         "engram restore FILE",
@@ -371,13 +333,11 @@ impl ClientCommand {
             } else {
                 self.client_mut().choose_target(matches)?;
             }
-            if let Some(scope) = scope::of(matches) {
-                self.client_mut().set_scope(scope);
-            }
+            self.client_mut().scope = self.scope();
             self.check_output()?;
             let usage = self.database_use();
             self.client_mut().open_local(usage, open).await?;
-            let ended = self.dispatch(seams, Some(open), Some(matches)).await;
+            let ended = self.dispatch(seams, open).await;
             self.client().close_local().await;
             ended
         })

@@ -10,12 +10,11 @@ use serde_json::json;
 
 use crate::context::{ClientArgs, DatabaseUse, Open};
 use crate::options::point::AsOfArgs;
-use crate::options::scope;
+use crate::options::scope::Scoped;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::{Progress, count_associations, count_memories};
 
 #[derive(Debug, Args)]
-#[command(arg = scope::arg())]
 pub struct PackArgs {
     /// Name of the space, or SPACE@BRANCH
     space: String,
@@ -23,6 +22,8 @@ pub struct PackArgs {
     file: PathBuf,
     #[command(flatten)]
     as_of: AsOfArgs,
+    #[command(flatten)]
+    scoped: Scoped,
     #[command(flatten)]
     pub client: ClientArgs,
 }
@@ -43,7 +44,7 @@ impl PackArgs {
         write: impl AsyncFnOnce(&SpaceClient, &Path, &dyn Fn(u64)) -> Result<Packed, Failure>,
     ) -> Result<Exit, Failure> {
         self.client.choose_target(matches)?;
-        scope::of(matches).inspect(|scope| self.client.set_scope(scope));
+        self.client.scope = self.scoped.scope.take();
         self.client.open_local(DatabaseUse::Existing, open).await?;
         let bar = Progress::Shown.bar("pack", None);
         let packed = match self

@@ -5,8 +5,7 @@ use engram_client::types as v1;
 use serde_json::json;
 
 use crate::context::ClientArgs;
-use crate::options::point::AsOfArgs;
-use crate::options::reads::consistency;
+use crate::options::reads::ReadArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::text::escape;
 
@@ -21,11 +20,8 @@ pub struct ReachesArgs {
     /// Follow only this relation. Repeatable
     #[arg(long = "relation", value_name = "RELATION")]
     relations: Vec<String>,
-    /// Read from any replica; the result may be out of date
-    #[arg(long)]
-    stale: bool,
     #[command(flatten)]
-    past: AsOfArgs,
+    read: ReadArgs,
 }
 
 pub(crate) async fn run(args: &ReachesArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
@@ -33,14 +29,12 @@ pub(crate) async fn run(args: &ReachesArgs, client_args: &ClientArgs) -> Result<
         from: args.from.clone(),
         to: args.to.clone(),
         relations: args.relations.clone(),
-        consistency: consistency(args.stale),
+        consistency: args.read.consistency(),
         ..Default::default()
     };
-    let space = args.past.space(&client_args.connect()?, &args.space)?;
+    let space = args.read.past.space(&client_args.connect()?, &args.space)?;
     let answer = space.reaches(request).await?;
-    let value =
-        json!({ "reaches": answer.reaches, "missing": answer.missing, "indexed": answer.indexed });
-    client_args.output.print(&value, || {
+    client_args.output.print(&json!(answer), || {
         let (from, to) = (escape(&args.from), escape(&args.to));
         match (answer.reaches, answer.missing.join(", ")) {
             (true, _) => format!("{from} reaches {to}"),

@@ -5,12 +5,11 @@ use engram_client::types as v1;
 use serde_json::json;
 
 use crate::context::ClientArgs;
-use crate::options::compound::number;
+use crate::options::compound::ExactEdgeArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::text::escape;
 
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
 pub struct ReplaceEdgesArgs {
     /// Name of the space
     pub space: String,
@@ -19,30 +18,16 @@ pub struct ReplaceEdgesArgs {
     /// Remove the associations with this source, and give it to the new ones
     #[arg(long, value_name = "TEXT")]
     pub source: String,
-    /// New association of weight 1. Repeatable
-    #[arg(long, num_args = 2, value_names = ["RELATION", "ID"], allow_hyphen_values = true)]
-    pub edge_to: Vec<String>,
-    /// As --edge-to, with a weight in [0, 1]. Repeatable
-    #[arg(long, num_args = 3, value_names = ["RELATION", "ID", "WEIGHT"], allow_hyphen_values = true)]
-    pub weighted_edge: Vec<String>,
+    #[command(flatten)]
+    pub edges: ExactEdgeArgs,
 }
 
-impl ReplaceEdgesArgs {
-    fn edges(&self) -> Result<Vec<v1::SourcedEdge>, Failure> {
-        let edge = |relation: &String, to: &String, weight| v1::SourcedEdge {
-            to: to.clone(),
-            relation: relation.clone(),
-            weight,
-            ..Default::default()
-        };
-        let mut edges = Vec::new();
-        for [relation, to] in self.edge_to.as_chunks().0 {
-            edges.push(edge(relation, to, None));
-        }
-        for [relation, to, weight] in self.weighted_edge.as_chunks().0 {
-            edges.push(edge(relation, to, Some(number("--weighted-edge", weight)?)));
-        }
-        Ok(edges)
+fn edge(relation: &str, to: &str, weight: Option<f64>) -> v1::SourcedEdge {
+    v1::SourcedEdge {
+        to: to.to_owned(),
+        relation: relation.to_owned(),
+        weight,
+        ..Default::default()
     }
 }
 
@@ -50,7 +35,7 @@ pub(super) async fn run(
     args: &ReplaceEdgesArgs,
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
-    let edges = args.edges()?;
+    let edges = args.edges.read(edge)?;
     let request = v1::ReplaceEdgesRequest {
         from: args.id.clone(),
         source: args.source.clone(),

@@ -6,14 +6,13 @@ use engram_types::text::Excerpts;
 use engram_types::text::document::{PAGE, PROPERTY};
 use serde_json::{Value, json};
 
-use super::walk::{step_json, steps_text};
+use super::walk::steps_text;
 use crate::context::ClientArgs;
 use crate::options::period::parse_period;
-use crate::options::point::AsOfArgs;
-use crate::options::reads::consistency;
+use crate::options::reads::ReadArgs;
 use crate::options::vector::VectorFile;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{Output, decimal, memory_json, shorten, verbatim};
+use crate::terminal::output::{Output, decimal, shorten, verbatim};
 use crate::terminal::text::escape;
 
 /// Characters of a hit's content that are shown.
@@ -90,11 +89,8 @@ struct QuestionArgs {
     /// Order the best results with a cross-encoder, which is downloaded at first use
     #[arg(long)]
     rerank: bool,
-    /// Read from any replica; the result may be out of date
-    #[arg(long)]
-    stale: bool,
     #[command(flatten)]
-    past: AsOfArgs,
+    read: ReadArgs,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -144,7 +140,7 @@ impl QuestionArgs {
 
 pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let asked = &args.question;
-    let request = v1::RetrievalRequest {
+    let request = v1::SearchRequest {
         options: Some(asked.options()),
         query: asked.question.clone(),
         mode: v1::SearchMode::from(asked.mode).into(),
@@ -153,11 +149,14 @@ pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Resul
         explain: args.explain,
         with_content: true,
         vector: asked.vector()?,
-        consistency: consistency(asked.stale),
+        consistency: asked.read.consistency(),
         ..Default::default()
     };
-    let space = asked.past.space(&client_args.connect()?, &asked.space)?;
-    let answer = space.retrieve(request).await?;
+    let space = asked
+        .read
+        .past
+        .space(&client_args.connect()?, &asked.space)?;
+    let answer = space.search(request).await?;
     if answer.truncated {
         let message = "the question exceeds the model's limit; only its beginning was embedded";
         client_args.output.warn(message);
@@ -175,7 +174,7 @@ pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Resul
 
 pub(crate) async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let asked = &args.question;
-    let request = v1::RetrievalContextRequest {
+    let request = v1::ContextRequest {
         options: Some(asked.options()),
         tokenizer: args.tokenizer.clone().unwrap_or_default(),
         query: asked.question.clone(),
@@ -183,33 +182,29 @@ pub(crate) async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Res
         mode: v1::SearchMode::from(asked.mode).into(),
         filter: asked.filter.clone().unwrap_or_default(),
         vector: asked.vector()?,
-        consistency: consistency(asked.stale),
+        consistency: asked.read.consistency(),
         ..Default::default()
     };
-    let space = asked.past.space(&client_args.connect()?, &asked.space)?;
-    let answer = space.retrieve_context(request).await?;
+    let space = asked
+        .read
+        .past
+        .space(&client_args.connect()?, &asked.space)?;
+    let answer = space.context(request).await?;
     if answer.passages.is_empty() {
         client_args
             .output
             .warn("nothing was found that fits the budget");
     }
-    let passage = |passage: &v1::ContextPassage| json!({ "id": passage.id, "score": passage.score, "truncated": passage.truncated });
-    let value = json!({
-        "text": answer.text,
-        "tokens": answer.tokens,
-        "nothing_relevant": answer.nothing_relevant,
-        "passages": answer.passages.iter().map(passage).collect::<Vec<_>>(),
-    });
     match client_args.output {
-        Output::Json => client_args.output.print(&value, String::new)?,
+        Output::Json => client_args.output.print(&json!(answer), String::new)?,
         // A final newline or an escape could take a token beyond the budget.
-        Output::Table | Output::Dot => verbatim(&answer.text)?,
+        Output::Table | Output::Dot | Output::Csv => verbatim(&answer.text)?,
     }
     Ok(Exit::Ok)
 }
 
-fn hit_json(hit: &v1::RetrievalHit) -> Value {
-    let memory = hit.memory.as_ref().map(memory_json);
+fn hit_json(hit: &v1::SearchHit) -> Value {
+    let memory = hit.memory.as_ref().map(v1::Memory::to_json);
     let mut value =
         json!({ "id": hit.id, "score": hit.score, "relevance": hit.relevance, "memory": memory });
     if let Some(marks) = hit.memory.as_ref().and_then(v1::Memory::message_marks) {
@@ -222,13 +217,7 @@ fn hit_json(hit: &v1::RetrievalHit) -> Value {
         });
     }
     if let Some(why) = &hit.explanation {
-        value["explanation"] = json!({
-            "vector": why.vector,
-            "keyword": why.keyword,
-            "relevance": why.relevance,
-            "activation": why.activation,
-            "path": why.path.iter().map(step_json).collect::<Vec<_>>(),
-        });
+        value["explanation"] = json!(why);
         if !hit.signals.is_empty() {
             let signals = hit.signals.iter().map(|it| (it.name.as_str(), it.value));
             value["explanation"]["signals"] = Value::from_iter(signals);
@@ -244,10 +233,10 @@ fn hit_json(hit: &v1::RetrievalHit) -> Value {
 /// Hits for people: rank, id and score, then an excerpt and the explanation.
 #[must_use]
 pub fn hits_text(hits: &[v1::SearchHit]) -> String {
-    matches_text(&Vec::from_iter(hits.iter().cloned().map(Into::into)), "")
+    matches_text(hits, "")
 }
 
-fn matches_text(hits: &[v1::RetrievalHit], question: &str) -> String {
+fn matches_text(hits: &[v1::SearchHit], question: &str) -> String {
     if hits.is_empty() {
         return "nothing found".to_owned();
     }
@@ -257,7 +246,7 @@ fn matches_text(hits: &[v1::RetrievalHit], question: &str) -> String {
     texts.collect::<Vec<_>>().join("\n\n")
 }
 
-fn hit_text(rank: usize, hit: &v1::RetrievalHit, question: &str) -> String {
+fn hit_text(rank: usize, hit: &v1::SearchHit, question: &str) -> String {
     let place = hit.memory.as_ref().map(place).unwrap_or_default();
     let (id, score) = (escape(&hit.id), decimal(hit.score));
     let relevance = hit.relevance.map(|it| format!(", relevance {it:.2}"));
@@ -380,7 +369,7 @@ mod tests {
 
     #[test]
     fn an_explained_hit_shows_one_relevance_and_keeps_its_json_keys() {
-        let hit = v1::RetrievalHit {
+        let hit = v1::SearchHit {
             relevance: Some(0.25),
             explanation: Some(v1::SearchExplanation {
                 relevance: 0.5,

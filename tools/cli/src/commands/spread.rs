@@ -12,11 +12,10 @@ use serde_json::{Value, json};
 use super::walk::arrows;
 use crate::context::{ClientArgs, parse_half_life};
 use crate::options::compound::{Numbered, Resolver, is_outage, number, split_number};
-use crate::options::point::AsOfArgs;
-use crate::options::reads::{DirectionArg, consistency};
+use crate::options::reads::{DirectionArg, ReadArgs};
 use crate::options::vector::VectorFile;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{Output, brief, line, memory_json, quoted, relation_text, table};
+use crate::terminal::output::{Output, brief, json_with, line, quoted, relation_text, table};
 use crate::terminal::progress::{count_associations, count_memories, counted};
 use crate::terminal::text::escape;
 
@@ -94,11 +93,8 @@ pub struct SpreadArgs {
     /// Show the strongest path to each memory
     #[arg(long)]
     pub explain: bool,
-    /// Read from any replicas; the result may be out of date
-    #[arg(long)]
-    pub stale: bool,
     #[command(flatten)]
-    pub past: AsOfArgs,
+    pub read: ReadArgs,
     /// In async mode, count activation below this value but do not pass it on
     #[arg(long, value_name = "A", default_value_t = 0.0)]
     pub cut_off: f64,
@@ -114,7 +110,7 @@ pub struct SpreadArgs {
     pub reinforce: Option<f64>,
 }
 
-/// Hybrid recall: a spread that starts from what a recall finds.
+// The query of a recall, which a spread can start from. (A doc comment would become the help of its users.)
 #[derive(Clone, Debug, Default, Args)]
 #[group(skip)]
 pub struct NearestArgs {
@@ -140,11 +136,11 @@ pub struct NearestArgs {
     pub embedding_model: String,
 }
 
-/// How a hybrid recall is scored.
+// How a hybrid recall is scored.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[group(skip)]
 pub struct ScoringArgs {
-    /// Number of nearest memories to use as seeds [default: 10]
+    /// Number of nearest memories from which a spread starts [default: 10]
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub nearest: u32,
     /// Weight of similarity in the combined score, in [0, 1] [default: 0.5]
@@ -155,20 +151,8 @@ pub struct ScoringArgs {
     pub activation_weight: Option<f64>,
 }
 
-impl ScoringArgs {
-    pub fn seeds(&self, query: v1::nearest_seeds::Query) -> v1::NearestSeeds {
-        v1::NearestSeeds {
-            query: Some(query),
-            count: self.nearest,
-            similarity_weight: self.similarity_weight,
-            activation_weight: self.activation_weight,
-            ..Default::default()
-        }
-    }
-}
-
 impl NearestArgs {
-    fn seeds(&self) -> Result<Option<v1::NearestSeeds>, Failure> {
+    pub fn seeds(&self) -> Result<Option<v1::NearestSeeds>, Failure> {
         use v1::nearest_seeds::Query;
         let query = match (&self.vector_file, &self.like) {
             (Some(file), _) => Query::Vector(v1::Vector {
@@ -180,7 +164,10 @@ impl NearestArgs {
         Ok(Some(v1::NearestSeeds {
             effort: self.effort,
             embedding_model: self.embedding_model.clone(),
-            ..self.scoring.seeds(query)
+            query: Some(query),
+            count: self.scoring.nearest,
+            similarity_weight: self.scoring.similarity_weight,
+            activation_weight: self.scoring.activation_weight,
         }))
     }
 }
@@ -280,7 +267,7 @@ impl SpreadArgs {
             filter: self.filter.clone(),
             limit: self.limit,
             explain,
-            consistency: consistency(self.stale),
+            consistency: self.read.consistency(),
             cut_off: self.cut_off,
             require_complete: self.require_complete,
             edge_decay: self.half_life.map(edge_decay),
@@ -299,12 +286,12 @@ pub async fn run(args: &SpreadArgs, client_args: &ClientArgs) -> Result<Exit, Fa
     let explain = args.explain || is_drawing;
     let mut request = args.request(explain)?;
     let client = client_args.connect()?;
-    let space = args.past.fixed(&client, &args.space).await?;
+    let space = args.read.past.fixed(&client, &args.space).await?;
     let resolver = Resolver {
         client: &client,
         args: client_args,
         space: space.name(),
-        stale: args.stale,
+        stale: args.read.stale,
         exact_flags: "--seed-id ID or --weighted-seed ID ACTIVATION",
     };
     let seeds = args.resolved_seeds(&resolver).await?;
@@ -331,71 +318,14 @@ pub fn show(
 }
 
 fn json(answer: &v1::SpreadResult) -> Value {
-    let hops = answer.hops.iter().map(|hop| {
-        json!({
-            "hop": hop.hop,
-            "active_memories": hop.active_memories,
-            "edges_followed": hop.edges_followed,
-        })
-    });
     let step = |(step, reversed): (&v1::PathStep, bool)| json!({ "id": step.id, "relation": step.relation, "share": step.share, "reversed": reversed });
     let activated = answer.activated.iter().map(|memory| {
-        json!({
-            "id": memory.id,
-            "activation": memory.activation,
-            "score": memory.score,
-            "path": steps(memory).map(step).collect::<Vec<_>>(),
-            "activation_at_most": memory.activation_at_most,
-            "certain_before_next": memory.certain_before_next,
-            "similarity": memory.similarity,
-            "combined": memory.combined,
-            "memory": memory.memory.as_deref().map(memory_json),
-        })
+        json_with(
+            memory,
+            json!({ "path": Value::from_iter(steps(memory).map(step)) }),
+        )
     });
-    json!({
-        "hops": hops.collect::<Vec<_>>(),
-        "activated": activated.collect::<Vec<_>>(),
-        "activated_total": answer.activated_total,
-        "edges_followed": answer.edges_followed,
-        "missing_seeds": answer.missing_seeds,
-        "reinforced": answer.reinforced,
-        "refractory": answer.refractory,
-        "accounting": answer.accounting.as_ref().map(accounting_json),
-        "hybrid": answer.hybrid.as_ref().map(hybrid_json),
-    })
-}
-
-fn hybrid_json(hybrid: &v1::HybridScoring) -> Value {
-    let seed = |seed: &v1::NearestSeed| json!({ "id": seed.id, "similarity": seed.similarity, "activation": seed.activation });
-    json!({
-        "similarity_weight": hybrid.similarity_weight,
-        "activation_weight": hybrid.activation_weight,
-        "seeds": hybrid.seeds.iter().map(seed).collect::<Vec<_>>(),
-        "unsearched_partitions": hybrid.unsearched_partitions,
-    })
-}
-
-fn accounting_json(accounting: &v1::SpreadAccounting) -> Value {
-    let cell = |cell: &v1::MissingActivation| {
-        json!({
-            "from_partition": cell.from_partition,
-            "to_partition": cell.to_partition,
-            "remaining_hops": cell.remaining_hops,
-            "activation": cell.activation,
-        })
-    };
-    json!({
-        "confidence": accounting.confidence,
-        "lost_share": accounting.lost_share,
-        "injected": accounting.injected,
-        "missing": accounting.missing,
-        "cells": accounting.cells.iter().map(cell).collect::<Vec<_>>(),
-        "excluded_partitions": accounting.excluded_partitions,
-        "error_bound": accounting.error_bound,
-        "error_bound_per_memory": accounting.error_bound_per_memory,
-        "pruned": accounting.pruned,
-        "attempts": accounting.attempts,
-    })
+    json_with(answer, json!({ "activated": Value::from_iter(activated) }))
 }
 
 /// What a partial answer lacks; nothing about a whole one.

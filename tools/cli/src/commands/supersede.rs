@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::json_with;
 use crate::terminal::text::escape;
 
 #[derive(Clone, Debug, Args)]
@@ -36,12 +37,7 @@ pub(crate) async fn run(args: &SupersedeArgs, client_args: &ClientArgs) -> Resul
         .await?;
     let [previous, next] =
         [&answer.previous, &answer.next].map(|id| Some(id).filter(|it| !it.is_empty()));
-    let value = json!({
-        "id": args.new,
-        "valid_from_millis": answer.valid_from_millis,
-        "previous": previous,
-        "next": next,
-    });
+    let value = json_with(&answer, json!({ "id": args.new }));
     client_args.output.print(&value, || {
         let mut parts = vec![format!(
             "{} is valid from {}",

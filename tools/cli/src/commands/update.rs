@@ -4,17 +4,16 @@ use std::path::PathBuf;
 
 use clap::Args;
 use engram_client::types as v1;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::file::add_reference;
 use crate::context::ClientArgs;
-use crate::options::fields::{ExpiryArgs, all_properties, parse_property};
+use crate::options::fields::{ExpiryArgs, PropertyArgs};
 use crate::options::vector::VectorFile;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::text::escape;
 
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
 pub struct UpdateArgs {
     /// Name of the space
     pub space: String,
@@ -44,16 +43,8 @@ pub struct UpdateArgs {
     /// Remove all labels but those of --label
     #[arg(long)]
     pub clear_labels: bool,
-    /// Property to set; the key ends at the first '=', and the value is JSON if valid, otherwise text.
-    /// Repeatable
-    #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_property)]
-    pub properties: Vec<(String, Value)>,
-    /// Property with a text value; both are taken exactly as given. Repeatable
-    #[arg(long, num_args = 2, value_names = ["KEY", "TEXT"], allow_hyphen_values = true)]
-    pub property_text: Vec<String>,
-    /// Property with a JSON value; the key is taken exactly as given. Repeatable
-    #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
-    pub property_json: Vec<String>,
+    #[command(flatten)]
+    pub properties: PropertyArgs,
     /// Refer to this file of a git clone, in a form that resolves on other machines; it is not read
     #[arg(long, value_name = "PATH")]
     pub file: Option<PathBuf>,
@@ -77,8 +68,7 @@ pub struct UpdateArgs {
 }
 
 pub(super) async fn run(args: &UpdateArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    let mut properties =
-        all_properties(&args.properties, &args.property_text, &args.property_json)?;
+    let mut properties = args.properties.read()?;
     add_reference(&mut properties, args.file.as_deref())?;
     let embedding = args
         .vector_file

@@ -4,11 +4,10 @@ use std::fmt::Write as _;
 
 use clap::{Args, ValueEnum};
 use engram_client::types as v1;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::context::ClientArgs;
-use crate::options::point::AsOfArgs;
-use crate::options::reads::{DirectionArg, consistency};
+use crate::options::reads::{DirectionArg, ReadArgs};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{Output, decimal, line, quoted, relation_text, table};
 use crate::terminal::progress::{count_associations, count_memories, counted};
@@ -75,11 +74,8 @@ pub struct RuleArgs {
         hide_default_value = true
     )]
     pub filter: String,
-    /// Read from any replica; the result may be out of date
-    #[arg(long)]
-    pub stale: bool,
     #[command(flatten)]
-    pub past: AsOfArgs,
+    pub read: ReadArgs,
 }
 
 /// What `neighbors --hops` and `component` ask.
@@ -107,28 +103,20 @@ pub async fn path(args: &PathArgs, client_args: &ClientArgs) -> Result<Exit, Fai
         hops_max: args.max_hops,
         relations: args.rules.relations.clone(),
         filter: args.rules.filter.clone(),
-        consistency: consistency(args.rules.stale),
+        consistency: args.rules.read.consistency(),
         ..Default::default()
     };
     let space = args
         .rules
+        .read
         .past
         .space(&client_args.connect()?, &args.space)?;
     let answer = space.find_path(request).await?;
     match client_args.output {
         Output::Dot => line(&dot(&answer))?,
-        output => output.print(&path_json(&answer), || path_text(args, &answer))?,
+        output => output.print(&json!(answer), || path_text(args, &answer))?,
     }
     Ok(Exit::answer(!answer.steps.is_empty()))
-}
-
-pub(crate) fn step_json(step: &v1::WalkStep) -> Value {
-    json!({
-        "id": step.id,
-        "relation": step.relation,
-        "weight": step.weight,
-        "reversed": step.reversed,
-    })
 }
 
 /// A path on one line.
@@ -148,15 +136,6 @@ pub(super) fn arrows<'a>(steps: impl Iterator<Item = (&'a str, &'a str, bool)>) 
         };
     }
     text
-}
-
-fn path_json(answer: &v1::FindPathResponse) -> Value {
-    json!({
-        "steps": answer.steps.iter().map(step_json).collect::<Vec<_>>(),
-        "strength": answer.strength,
-        "missing": answer.missing,
-        "edges_read": answer.edges_read,
-    })
 }
 
 fn path_text(args: &PathArgs, answer: &v1::FindPathResponse) -> String {
@@ -214,23 +193,18 @@ pub async fn around(asked: Around<'_>, client_args: &ClientArgs) -> Result<Exit,
         relations: asked.rules.relations.clone(),
         filter: asked.rules.filter.clone(),
         limit: asked.limit,
-        consistency: consistency(asked.rules.stale),
+        consistency: asked.rules.read.consistency(),
         ..Default::default()
     };
     let space = asked
         .rules
+        .read
         .past
         .space(&client_args.connect()?, asked.space)?;
     let answer = space.neighborhood(request).await?;
-    let member = |member: &v1::NeighborhoodMember| json!({ "id": member.id, "hops": member.hops });
-    let value = json!({
-        "members": answer.members.iter().map(member).collect::<Vec<_>>(),
-        "truncated": answer.truncated,
-        "complete_hops": answer.complete_hops,
-        "missing": answer.missing,
-        "edges_read": answer.edges_read,
-    });
-    client_args.output.print(&value, || around_text(&answer))?;
+    client_args
+        .output
+        .print(&json!(answer), || around_text(&answer))?;
     Ok(Exit::answer(answer.missing.is_empty()))
 }
 
@@ -288,8 +262,10 @@ mod tests {
             rules: RuleArgs {
                 relations: Vec::new(),
                 filter: String::new(),
-                stale: false,
-                past: AsOfArgs::default(),
+                read: ReadArgs {
+                    stale: false,
+                    past: Default::default(),
+                },
             },
         }
     }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use engram_client::{Client, ClientBuilder, TlsOptions};
+use engram_client::{Client, TlsOptions};
+use engram_types::scope::Scope;
 
 pub use self::local::{ConsoleFiles, Database, DatabaseUse, Open};
 use crate::terminal::failure::Failure;
@@ -17,7 +18,7 @@ use crate::terminal::text::escape;
 
 // Options of every command that talks to a cluster. No doc comment, for the same reason as below.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Cluster", arg = local::pack_arg())]
+#[command(next_help_heading = "Cluster")]
 pub struct ClientArgs {
     /// Client address of a node; separate several with commas for failover
     #[arg(
@@ -32,12 +33,9 @@ pub struct ClientArgs {
     /// Use the database in this directory instead of a cluster; no server is needed
     #[arg(long, env = "ENGRAM_LOCAL", value_name = "DIR", global = true)]
     pub local: Option<PathBuf>,
-    /// Set by the program that has opened `local`.
-    #[arg(skip)]
-    pub connector: Option<Connector>,
-    /// Set by the program that has parsed the command line.
-    #[arg(skip)]
-    pub has_endpoint_flag: bool,
+    /// Read from a file that `engram pack` wrote, without a node
+    #[arg(long, value_name = "FILE|URL", global = true)]
+    pub pack: Option<PathBuf>,
     /// Bearer token
     #[arg(
         long,
@@ -96,40 +94,25 @@ pub struct ClientArgs {
         global = true
     )]
     pub output: Output,
-}
-
-/// Makes the clients of an open directory, or of one scope.
-#[derive(Clone, Default)]
-pub struct Connector {
-    builder: Option<Box<ClientBuilder>>,
-    scope: Option<String>,
-    /// The directory, if this crate has opened it.
-    database: Option<Arc<dyn Database>>,
-    is_pack: bool,
-}
-
-impl Connector {
-    #[must_use]
-    pub fn new(builder: ClientBuilder) -> Self {
-        Self {
-            builder: Some(Box::new(builder)),
-            ..Self::default()
-        }
-    }
-}
-
-impl std::fmt::Debug for Connector {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Connector").finish_non_exhaustive()
-    }
+    #[arg(skip)]
+    pub scope: Option<Scope>,
+    /// What [`Self::open_local`] has opened.
+    #[arg(skip)]
+    pub database: Option<Arc<dyn Database>>,
+    #[arg(skip)]
+    pub has_endpoint_flag: bool,
+    #[arg(skip)]
+    pub has_default_deadline: bool,
 }
 
 // A command's arguments together with `ClientArgs`. No doc comment: clap would show it as the help
 // of every command.
 #[derive(Clone, Debug, Args)]
-pub struct WithClient<T: Args> {
+pub struct WithClient<T: Args, S: Args = ()> {
     #[command(flatten)]
     pub args: T,
+    #[command(flatten)]
+    pub shared: S,
     #[command(flatten)]
     pub client: ClientArgs,
 }
@@ -145,21 +128,16 @@ impl ClientArgs {
 
     /// The value of `--scope`.
     pub(crate) fn scope(&self) -> Option<&str> {
-        self.connector.as_ref()?.scope.as_deref()
-    }
-
-    pub(crate) fn set_scope(&mut self, scope: &str) {
-        self.connector.get_or_insert_default().scope = Some(scope.to_owned());
+        self.scope.as_ref().map(Scope::name)
     }
 
     fn connect_to_spaces(&self) -> Result<Client, Failure> {
-        let local = self.connector.as_ref().and_then(|it| it.builder.as_deref());
-        let builder = match (local, &self.local) {
-            (Some(builder), _) => builder.clone(),
+        let builder = match (&self.database, &self.local) {
+            (Some(database), _) => database.client_builder(),
             (None, None) => Client::builder()
                 .endpoints(self.endpoint.iter().cloned())
                 .routing(!self.no_routing),
-            (None, Some(_)) => return Err(local::unsupported()),
+            (None, Some(_)) => return Err(Failure::usage("the directory is not open", "")),
         };
         let mut builder = builder.deadline(self.deadline);
         if let Some(token) = self.token()? {
@@ -167,7 +145,7 @@ impl ClientArgs {
                 .token(token)
                 .allow_plaintext_token(self.allow_plaintext_token);
         }
-        if local.is_some() {
+        if self.database.is_some() {
             return Ok(builder.build()?);
         }
         if let Some(tls) = self.tls()? {
@@ -180,14 +158,10 @@ impl ClientArgs {
 
     /// The bearer token, from its option or its file.
     pub fn token(&self) -> Result<Option<String>, Failure> {
-        if let Some(path) = &self.token_file {
-            let bytes = read(path)?;
-            let text = String::from_utf8(bytes).map_err(|_| {
-                Failure::usage(format!("{}: the file is not valid UTF-8", shown(path)), "")
-            })?;
-            return Ok(Some(text.trim().to_owned()));
+        match &self.token_file {
+            Some(path) => read_token(path).map(Some),
+            None => Ok(self.token.clone()),
         }
-        Ok(self.token.clone())
     }
 
     fn tls(&self) -> Result<Option<TlsOptions>, Failure> {
@@ -209,6 +183,18 @@ impl ClientArgs {
     }
 }
 
+fn read_token(path: &Path) -> Result<String, Failure> {
+    let unusable = |why, next| Failure::usage(format!("{}: {why}", shown(path)), next);
+    let text =
+        String::from_utf8(read(path)?).map_err(|_| unusable("the file is not valid UTF-8", ""))?;
+    // `engram start` has a flag of the same name for the file of hashes, whose lines have several words.
+    if text.trim().contains(char::is_whitespace) {
+        let next = "the file with what engram token create printed, not the nodes' file of hashes";
+        return Err(unusable("the file holds more than a token", next));
+    }
+    Ok(text.trim().to_owned())
+}
+
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     engram_seams::settings::read(path)
         .map_err(|error| Failure::usage(format!("{}: {error}", shown(path)), ""))
@@ -218,61 +204,28 @@ fn shown(path: &Path) -> String {
     escape(&path.to_string_lossy()).into_owned()
 }
 
-/// A number with a unit: ms, s, m or h.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
-    let millis: u64 = match &text[digits.len()..] {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => {
-            return Err(
-                "expected a whole number with a unit (ms, s, m or h), for example 10s".to_owned(),
-            );
-        }
-    };
-    let count: u64 = digits
-        .parse()
-        .map_err(|_| format!("{digits:?} is not a whole number"))?;
-    match count
-        .checked_mul(millis)
-        .filter(|total| (1..=86_400_000).contains(total))
-    {
-        Some(total) => Ok(Duration::from_millis(total)),
-        None => Err("the duration must be between 1ms and 24h".to_owned()),
-    }
-}
-
 /// Longest half-life, in days.
 const HALF_LIFE_DAYS_MAX: u64 = 36_500;
+const DAY_SECONDS: u64 = 86_400;
+
+/// A time to wait.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let allowed = Duration::from_millis(1)..=Duration::from_secs(DAY_SECONDS);
+    let time = humantime::parse_duration(text).ok();
+    time.filter(|it| allowed.contains(it))
+        .ok_or_else(|| "expected a duration from 1ms to 24h with its unit, such as 10s".into())
+}
 
 /// How fast associations fade; zero when they do not.
-pub fn parse_half_life(text: &str) -> Result<Duration, String> {
-    if text == "none" {
-        return Ok(Duration::ZERO);
+pub(crate) fn parse_half_life(text: &str) -> Result<Duration, String> {
+    let allowed = 1..=HALF_LIFE_DAYS_MAX * DAY_SECONDS;
+    match humantime::parse_duration(text) {
+        _ if text == "none" => Ok(Duration::ZERO),
+        Ok(time) if allowed.contains(&time.as_secs()) => Ok(time),
+        _ => Err(format!(
+            "expected a duration from 1s to {HALF_LIFE_DAYS_MAX}d with its unit, such as 24h, or none"
+        )),
     }
-    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
-    let seconds: u64 = match &text[digits.len()..] {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3_600,
-        "d" => 86_400,
-        _ => {
-            return Err(
-                "expected a whole number with a unit (s, m, h or d), for example 24h, or none"
-                    .into(),
-            );
-        }
-    };
-    let count: u64 = digits
-        .parse()
-        .map_err(|_| format!("{digits:?} is not a whole number"))?;
-    count
-        .checked_mul(seconds)
-        .filter(|total| (1..=HALF_LIFE_DAYS_MAX * 86_400).contains(total))
-        .map(Duration::from_secs)
-        .ok_or_else(|| format!("the half-life must be between 1s and {HALF_LIFE_DAYS_MAX}d"))
 }
 
 #[cfg(test)]
@@ -280,33 +233,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_file_of_hashes_is_no_token() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "dummy\n").unwrap();
+        assert_eq!(read_token(file.path()).unwrap(), "dummy");
+        std::fs::write(&file, "app write 00ff\n").unwrap();
+        assert!(read_token(file.path()).unwrap_err().next.contains("hashes"));
+    }
+
+    #[test]
     fn durations_have_units_and_bounds() {
         assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
         assert_eq!(parse_duration("2m"), Ok(Duration::from_secs(120)));
+        assert_eq!(parse_duration("1h 30m"), Ok(Duration::from_secs(5_400)));
         assert_eq!(parse_half_life("30d"), Ok(Duration::from_secs(2_592_000)));
         assert_eq!(parse_half_life("none"), Ok(Duration::ZERO));
-        for bad in [
-            "",
-            "0s",
-            "7",
-            "1y",
-            "36501d",
-            "-1s",
-            "99999999999999999999d",
-        ] {
+        for bad in ["", "0s", "7", "36501d", "-1s", "99999999999999999999d"] {
             assert!(parse_half_life(bad).is_err(), "{bad:?}");
         }
-        for bad in [
-            "",
-            "10",
-            "s",
-            "0s",
-            "-1s",
-            "1.5s",
-            "25h",
-            "1d",
-            "99999999999999999999h",
-        ] {
+        for bad in ["", "10", "s", "0s", "-1s", "25h", "99999999999999999999h"] {
             assert!(parse_duration(bad).is_err(), "{bad:?}");
         }
     }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use clap::Args;
 use engram_client::{Client, Error, ErrorKind, types as v1};
 use engram_types::model::MemoryId;
 
@@ -34,7 +35,7 @@ impl Numbered {
     }
 
     /// Takes the whole text as the id.
-    pub fn keep_whole(&mut self) {
+    pub(crate) fn keep_whole(&mut self) {
         self.id.clone_from(&self.text);
         self.number = None;
     }
@@ -85,7 +86,7 @@ impl Resolver<'_> {
     }
 
     /// Explains how an argument was split, if the id that remained turned out not to exist.
-    pub fn explain_missing(&self, arguments: &[Numbered], missing: &[String]) {
+    pub(crate) fn explain_missing(&self, arguments: &[Numbered], missing: &[String]) {
         for Numbered { text, id, number } in arguments {
             if let Some(number) = number.filter(|_| missing.contains(id)) {
                 self.args.output.warn(&format!(
@@ -151,6 +152,29 @@ pub fn is_outage(error: &Error) -> bool {
     )
 }
 
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub struct ExactEdgeArgs {
+    /// Association of weight 1, with relation and id taken exactly as given. Repeatable
+    #[arg(long, num_args = 2, value_names = ["RELATION", "ID"], allow_hyphen_values = true)]
+    edge_to: Vec<String>,
+    /// As --edge-to, with a weight in [0, 1]. Repeatable
+    #[arg(long, num_args = 3, value_names = ["RELATION", "ID", "WEIGHT"], allow_hyphen_values = true)]
+    weighted_edge: Vec<String>,
+}
+
+impl ExactEdgeArgs {
+    /// `edge` takes the relation, the target and the weight.
+    pub fn read<T>(&self, edge: fn(&str, &str, Option<f64>) -> T) -> Result<Vec<T>, Failure> {
+        let plain = self.edge_to.as_chunks().0.iter();
+        let mut edges = Vec::from_iter(plain.map(|[relation, to]| edge(relation, to, None)));
+        for [relation, to, weight] in self.weighted_edge.as_chunks().0 {
+            edges.push(edge(relation, to, Some(number("--weighted-edge", weight)?)));
+        }
+        Ok(edges)
+    }
+}
+
 /// A number that is a word of its own after `flag`.
 ///
 /// # Errors
@@ -170,4 +194,16 @@ pub fn split_number(text: &str) -> (String, Option<f64>) {
         return (head.to_owned(), Some(number));
     }
     (text.to_owned(), None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_split_off_only_when_they_are_numbers() {
+        assert_eq!(split_number("dog=0.5"), ("dog".into(), Some(0.5)));
+        assert_eq!(split_number("a=b"), ("a=b".into(), None));
+        assert_eq!(split_number("a=b=1"), ("a=b".into(), Some(1.0)));
+    }
 }

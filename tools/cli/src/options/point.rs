@@ -13,7 +13,6 @@ const LAST_TIME: Duration = Duration::from_secs(253_402_300_799);
 
 #[derive(Clone, Debug, Default, Args)]
 #[group(skip)]
-#[non_exhaustive]
 pub struct AsOfArgs {
     /// Read the past: a tag, a cursor, a time, a date, or an age such as "2h ago"
     #[arg(long, value_name = "POINT", value_parser = parse_point)]

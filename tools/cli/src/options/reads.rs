@@ -1,7 +1,25 @@
 //! `--stale` and `--direction`.
 
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use engram_client::types as v1;
+
+use super::point::AsOfArgs;
+
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub struct ReadArgs {
+    /// Read from any replica; the result may be out of date
+    #[arg(long)]
+    pub stale: bool,
+    #[command(flatten)]
+    pub past: AsOfArgs,
+}
+
+impl ReadArgs {
+    pub fn consistency(&self) -> i32 {
+        consistency(self.stale)
+    }
+}
 
 pub fn consistency(stale: bool) -> i32 {
     match stale {

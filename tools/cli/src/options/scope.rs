@@ -1,18 +1,12 @@
-//! `--scope`. The released argument types can gain no field, so its value is read from the matches.
+//! `--scope`, for the commands that take it.
 
-use clap::{Arg, ArgMatches};
+use clap::Args;
 use engram_types::scope::Scope;
 
-const ID: &str = "scope";
-
-pub(crate) fn arg() -> Arg {
-    Arg::new(ID)
-        .long(ID)
-        .value_name("NAME")
-        .value_parser(Scope::new)
-        .help("Use only the memories of this scope, such as one user or project")
-}
-
-pub(crate) fn of(matches: &ArgMatches) -> Option<&str> {
-    Some(matches.try_get_one::<Scope>(ID).ok()??.name())
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub struct Scoped {
+    /// Read and write only in this scope, such as one user or project
+    #[arg(long, value_name = "NAME", value_parser = Scope::new, help_heading = None)]
+    pub scope: Option<Scope>,
 }

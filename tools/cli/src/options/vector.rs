@@ -4,15 +4,13 @@ use std::io::Read as _;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use engram_client::types as v1;
 use engram_types::limits::DIMENSION_MAX;
-use engram_types::model::Metric;
 
-use crate::formats::decode::{peek, utf8};
-use crate::formats::lines::LINE_BYTES_MAX;
-use crate::formats::npy::{MAGIC, NpyReader};
-use crate::formats::source::{Source, name_of};
 use crate::terminal::failure::{Exit, Failure};
+use engram_import_export::formats::decode::{decompressed, peek, utf8};
+use engram_import_export::formats::lines::LINE_BYTES_MAX;
+use engram_import_export::formats::npy::{MAGIC, NpyReader};
+use engram_import_export::formats::stream::{Stream, name_of};
 
 #[derive(Clone, Debug)]
 pub struct VectorFile(PathBuf);
@@ -35,13 +33,14 @@ impl VectorFile {
         if self.0.is_dir() {
             return Err(usage(format!("{}: it is a directory", self.0.display())));
         }
-        let source = Source::open(&self.0).map_err(|error| usage(error.to_string()))?;
-        read_vector(source).map_err(|error| usage(format!("{}: {error}", name_of(&self.0))))
+        let stream = Stream::open(&self.0).map_err(anyhow::Error::from);
+        let vector = stream.and_then(read_vector);
+        vector.map_err(|error| usage(format!("{}: {error}", name_of(&self.0))))
     }
 }
 
-fn read_vector(source: Source) -> anyhow::Result<Vec<f32>> {
-    let (head, bytes) = peek(source.into_bytes()?)?;
+fn read_vector(stream: Stream) -> anyhow::Result<Vec<f32>> {
+    let (head, bytes) = peek(decompressed(stream.into_raw()?)?)?;
     let vector = if head.starts_with(MAGIC) {
         let mut reader = NpyReader::new(bytes)?;
         let rows = reader.rows();
@@ -89,19 +88,10 @@ fn parse_json(text: &[u8]) -> anyhow::Result<Vec<f32>> {
     Ok(rows.remove(0))
 }
 
-#[must_use]
-pub fn metric_of(metric: v1::Metric) -> Metric {
-    match metric {
-        v1::Metric::Unspecified | v1::Metric::Cosine => Metric::Cosine,
-        v1::Metric::Dot => Metric::Dot,
-        v1::Metric::L2 => Metric::L2,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::formats::npy::NpyWriter;
+    use engram_import_export::formats::npy::NpyWriter;
 
     #[test]
     fn both_formats_are_read_and_others_refused() {

@@ -4,7 +4,9 @@ use std::io::{self, IsTerminal, Write, stderr, stdout};
 
 use clap::ValueEnum;
 use comfy_table::{CellAlignment, Table};
+pub use engram_backup::settings::{metric_name, quantization_name};
 use engram_client::types as v1;
+pub use engram_seams::terminal::shorten;
 use engram_types::model::Relation;
 use serde_json::{Value, json};
 
@@ -19,6 +21,9 @@ pub enum Output {
     Json,
     /// Graphviz DOT; `spread` and `path` only
     Dot,
+    /// Only `query` accepts it.
+    #[value(skip)]
+    Csv,
 }
 
 /// Characters of a memory's content that a table shows.
@@ -30,7 +35,7 @@ impl Output {
         match self {
             Self::Json => print_json(value),
             // Commands that draw do it themselves; others do not get here with it.
-            Self::Table | Self::Dot => line(&table()),
+            Self::Table | Self::Dot | Self::Csv => line(&table()),
         }
     }
 
@@ -40,7 +45,7 @@ impl Output {
         let written = lines.iter().try_for_each(|line| match self {
             Self::Json if out.is_terminal() => writeln!(out, "{}", escape_json(line)),
             Self::Json => writeln!(out, "{line}"),
-            Self::Table | Self::Dot => writeln!(out, "{}", escape(line)),
+            Self::Table | Self::Dot | Self::Csv => writeln!(out, "{}", escape(line)),
         });
         match written.and_then(|()| out.flush()) {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
@@ -66,7 +71,7 @@ impl Output {
     pub fn fail(self, failure: &Failure) {
         match self {
             Self::Json => drop(write_json(stderr().lock(), &failure.json().to_string())),
-            Self::Table | Self::Dot => note(&failure.to_string()),
+            Self::Table | Self::Dot | Self::Csv => note(&failure.to_string()),
         }
     }
 
@@ -164,16 +169,6 @@ pub fn brief(text: &str) -> String {
     shorten(text, CONTENT_CHARACTERS)
 }
 
-#[must_use]
-pub fn shorten(text: &str, characters: usize) -> String {
-    let mut short: String = text.chars().take(characters).collect();
-    if text.chars().nth(characters).is_some() {
-        short.pop();
-        short.push('…');
-    }
-    escape(&short).into_owned()
-}
-
 /// A relation for people: the second `KNOWS` between two memories is `KNOWS #2`.
 pub(crate) fn relation_text(relation: &str) -> String {
     let name = Relation::type_of(relation);
@@ -194,32 +189,13 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-#[must_use]
-pub fn metric_name(metric: v1::Metric) -> &'static str {
-    match metric {
-        v1::Metric::Unspecified | v1::Metric::Cosine => "cosine",
-        v1::Metric::Dot => "dot",
-        v1::Metric::L2 => "l2",
+/// The JSON of a reply, with these members added or replaced.
+pub(crate) fn json_with(reply: &impl serde::Serialize, members: Value) -> Value {
+    let mut value = json!(reply);
+    if let (Some(all), Value::Object(members)) = (value.as_object_mut(), members) {
+        all.extend(members);
     }
-}
-
-#[must_use]
-pub fn quantization_name(quantization: v1::Quantization) -> &'static str {
-    match quantization {
-        v1::Quantization::Unspecified => "none",
-        v1::Quantization::Int8 => "int8",
-        v1::Quantization::Int8OnDisk => "int8-on-disk",
-    }
-}
-
-#[must_use]
-pub fn memory_json(memory: &v1::Memory) -> Value {
-    memory.to_json()
-}
-
-#[must_use]
-pub fn edge_json(edge: &v1::Edge) -> Value {
-    edge.to_json()
+    value
 }
 
 #[must_use]
@@ -232,27 +208,18 @@ pub fn space_json(space: &v1::Space) -> Value {
             json!({ "scale_millis": law.scale_millis, "exponent": law.exponent })
         }
     };
-    let mut value = json!({
-        "id": space.id,
-        "name": space.name,
-        "dimension": space.dimension,
-        "metric": metric_name(space.metric()),
-        "partitions": space.partitions,
-        "replicas": space.replicas,
-        "m": space.m,
-        "ef_construction": space.ef_construction,
-        "quantization": quantization_name(space.quantization()),
-        "embedding_model": space.embedding_model,
-        "embedder": Some(&space.embedder).filter(|name| !name.is_empty()),
-        "keywords": space.keywords,
-        "history_millis": space.history_millis,
-        "refractory_millis": space.refractory_millis,
-        "decay": decay,
-        "local_fallback": match space.local_fallback() {
-            v1::LocalFallback::Refused | v1::LocalFallback::Unspecified => "refused",
-            v1::LocalFallback::Allowed => "allowed",
-        },
-    });
+    let mut value = json_with(
+        space,
+        json!({
+            "metric": metric_name(space.metric()),
+            "quantization": quantization_name(space.quantization()),
+            "decay": decay,
+            "local_fallback": match space.local_fallback() {
+                v1::LocalFallback::Refused | v1::LocalFallback::Unspecified => "refused",
+                v1::LocalFallback::Allowed => "allowed",
+            },
+        }),
+    );
     if !space.restores.is_empty() {
         let restores = space.restores.iter();
         let restores = restores.map(|it| json!({ "scope": it.scope, "origin": it.origin }));
@@ -270,41 +237,6 @@ pub fn unfinished_restores(space: &v1::Space) -> impl Iterator<Item = String> {
         };
         let origin = escape(&it.origin);
         format!("{what} is unusable until its restore from {origin} has finished; if that has stopped, repeat its command")
-    })
-}
-
-#[must_use]
-pub fn partition_json(partition: &v1::Partition) -> Value {
-    let replicas = partition.replicas.iter().map(|replica| {
-        json!({
-            "node": replica.node,
-            "reachable": replica.reachable,
-            "sequence": replica.sequence,
-            "memories": replica.memories,
-            "edges": replica.edges,
-            "index_tail": replica.index_tail,
-            "stopped": replica.stopped,
-            "overlay_deltas": replica.overlay_deltas,
-            "bytes": replica.bytes,
-            "overlay_bytes": replica.overlay_bytes,
-            "folded_edges": replica.folded_edges,
-            "edge_conflicts": replica.edge_conflicts,
-            "reused_dots": replica.reused_dots,
-            "index_bytes": replica.index_bytes,
-            "index_generations": replica.index_generations,
-            "purge_last": replica.purge_last,
-            "purge_done": replica.purge_done,
-        })
-    });
-    json!({
-        "id": partition.id,
-        "group": partition.group,
-        "space": partition.space,
-        "slot_start": partition.slot_start,
-        "slot_end": partition.slot_end,
-        "primary": partition.primary,
-        "epoch": partition.epoch,
-        "replicas": replicas.collect::<Vec<_>>(),
     })
 }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use engram_import_export::Bars;
+pub use engram_seams::terminal::{counted, thousands};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 const TEMPLATE: &str = "{prefix:>10} [{bar:30}] {human_pos}/{human_len}  {per_sec}  {eta} left";
@@ -27,9 +29,18 @@ impl Progress {
         self.line(what, total, template)
     }
 
+    /// For the steps of an import or an export.
+    #[must_use]
+    pub fn bars(self) -> Bars {
+        match self {
+            Self::Shown => |what, total| Self::Shown.bar(what, total),
+            Self::Hidden => |what, total| Self::Hidden.bar(what, total),
+        }
+    }
+
     /// A line with the time that has passed and a message, for a wait whose end nobody can foresee.
     #[must_use]
-    pub fn spinner(self, what: &'static str) -> ProgressBar {
+    pub(crate) fn spinner(self, what: &'static str) -> ProgressBar {
         self.line(what, None, TEMPLATE_WAIT)
     }
 
@@ -55,28 +66,6 @@ pub fn rate(items: u64, time: Duration) -> String {
         return "-".to_owned();
     }
     format!("{}/s", thousands((items as f64 / seconds).round() as u64))
-}
-
-/// A number with commas.
-#[must_use]
-pub fn thousands(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (position, digit) in digits.chars().enumerate() {
-        if position > 0 && (digits.len() - position).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-pub(crate) fn counted(count: u64, one: &str, many: &str) -> String {
-    format!(
-        "{} {}",
-        thousands(count),
-        if count == 1 { one } else { many }
-    )
 }
 
 pub(crate) fn count_memories(count: u64) -> String {

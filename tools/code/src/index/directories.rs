@@ -9,7 +9,6 @@ use notify::{Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode,
 use super::IndexError;
 
 /// Something has happened to these paths.
-#[doc(hidden)]
 pub struct FileEvent {
     pub paths: Vec<PathBuf>,
     /// They were created, removed or renamed, and may be directories.
@@ -17,7 +16,6 @@ pub struct FileEvent {
 }
 
 /// Watches directories, for `code index --watch` and `add --watch`.
-#[doc(hidden)]
 pub struct Directories {
     notifier: RecommendedWatcher,
     watched: BTreeSet<PathBuf>,

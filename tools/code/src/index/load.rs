@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use engram_client::BulkLoad;
+use engram_client::{Importer, Records, types as v1};
 use futures::StreamExt as _;
 
 use super::plan::{Outcome, Plan};
@@ -60,23 +60,17 @@ impl Indexer {
     }
 
     /// `None` if the space takes no load. The log then reports any failure that lasts.
-    async fn begin_load(&self, writer: &Writer) -> Option<BulkLoad> {
-        let name = writer.space.name();
-        if name.contains('@') {
+    async fn begin_load(&self, writer: &Writer) -> Option<Importer> {
+        if writer.space.name().contains('@') {
             return None;
         }
-        let beginning = writer.space.direct_import(self.seams.random_id(), 0);
-        let mut load = beginning.await.ok()?;
-        // Only now is the load's layout fixed. Several partitions would each decide alone.
-        if self
-            .client
-            .describe_space(name)
-            .await
-            .ok()?
-            .space?
-            .partitions
-            != 1
-        {
+        let offer = v1::LoadOffer {
+            id: self.seams.random_id().to_vec().into(),
+            ..Default::default()
+        };
+        let mut load = writer.space.importer();
+        // Several partitions would each decide alone.
+        if load.offer(offer).await.ok()??.len() != 1 {
             return None;
         }
         let state = vec![writer.state.to_load()];
@@ -85,7 +79,7 @@ impl Indexer {
     }
 
     /// Resolves on all cores while earlier rows are sent. `None`: the load is given up, and stores nothing.
-    async fn send(&self, load: &mut BulkLoad, jobs: Vec<Vec<String>>, total: u64) -> Option<Sent> {
+    async fn send(&self, load: &mut Importer, jobs: Vec<Vec<String>>, total: u64) -> Option<Sent> {
         let tree = Arc::clone(&self.tree);
         let mut results = in_parallel(&self.seams, jobs, move |paths| {
             parts_of(Plan::of(&tree, &Stored::default(), paths))
@@ -96,7 +90,7 @@ impl Indexer {
             sent.memories += rows.memories;
             sent.edges += rows.edges;
             for part in rows.parts {
-                load.send_packed(part).await.ok()?;
+                load.send_records(Records::Rows(part.into())).await.ok()?;
             }
             done += outcome.files.len() as u64;
             (self.on_progress)(Progress {
@@ -111,9 +105,9 @@ impl Indexer {
 }
 
 /// Returns whether the space has taken the load. If not, it never will.
-async fn finish(writer: &Writer, load: BulkLoad) -> Result<bool, IndexError> {
-    let result = load.finish(|_| ()).await;
-    if !result.is_ok_and(|done| done.partitions.iter().all(|it| it.failure.is_empty())) {
+async fn finish(writer: &Writer, mut load: Importer) -> Result<bool, IndexError> {
+    let result = load.commit(|_| ()).await;
+    if !result.is_ok_and(|all| all.iter().all(|it| it.failure.is_empty())) {
         // The load may still be on its way. Of it and this write, only the first takes effect.
         match writer.state.begin().await {
             Err(IndexError::Concurrent(_)) => {}

@@ -52,7 +52,6 @@ use futures::{Stream, StreamExt as _, stream};
 
 pub(crate) use self::authored::is_added_to;
 use self::cache::Cache;
-#[doc(hidden)]
 pub use self::directories::{Directories, FileEvent};
 pub(crate) use self::filed::{AuthoredFile, Mode as SaveMode, save as save_authored};
 use self::mount::Mount;

@@ -7,8 +7,6 @@ use super::{IndexError, Indexer};
 use crate::git::{GitError, Repository};
 use crate::schema::{self, IndexState};
 
-const DEFAULT_EMBEDDER: &str = "builtin";
-
 /// Where the runs on one git branch write.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
@@ -113,7 +111,7 @@ impl Indexer {
             Err(error) if error.kind == ErrorKind::NotFound => {
                 let request = CreateSpaceRequest {
                     name: name.to_owned(),
-                    embedder: wanted.unwrap_or(DEFAULT_EMBEDDER).to_owned(),
+                    embedder: wanted.unwrap_or(engram_client::DEFAULT_EMBEDDER).to_owned(),
                     keywords: true,
                     partitions: 1,
                     if_not_exists: true,
@@ -123,7 +121,7 @@ impl Indexer {
             }
             described => described?.space.unwrap_or_default(),
         };
-        if wanted.is_some_and(|wanted| wanted != space.embedder) {
+        if wanted.is_some_and(|wanted| !engram_client::is_embedder(wanted, &space.embedder)) {
             return Err(IndexError::OtherEmbedder {
                 space: space.name,
                 actual: space.embedder,

@@ -142,7 +142,7 @@ impl Writer {
                 id: record.id,
                 content,
                 labels: vec![record.label.to_owned()],
-                values: owned(record.properties),
+                properties: owned(record.properties),
                 ..Default::default()
             });
         }
@@ -287,7 +287,7 @@ pub(super) async fn store(
         Records::Updates(all) => all.iter().map(|it| it.id.clone()).collect(),
         Records::Edges(all) => all.iter().map(|it| it.from.clone()).collect(),
         Records::EdgeWrites(all) => all.iter().map(|it| it.from.clone()).collect(),
-        Records::Chunk(_) | Records::CheckedChunk(_) => Vec::new(),
+        Records::Rows(_) | Records::Chunk(_) | Records::CheckedChunk(_) => Vec::new(),
     };
     let report = importer.store(records).await?;
     let id = |position: u32| ids.get(position as usize).cloned().unwrap_or_default();

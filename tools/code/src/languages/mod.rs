@@ -23,7 +23,8 @@ mod walker;
 
 use builder::Builder;
 pub(crate) use component::pascal_case;
-pub use facts::{FileFacts, Symbol};
+pub(crate) use facts::FileFacts;
+pub use facts::Symbol;
 use syntax::{Node, Tree};
 pub(crate) use syntax::{grammar, syntax_tree};
 
@@ -34,7 +35,7 @@ pub use crate::schema::{Language, SymbolKind};
 pub const VERSION: u32 = 5;
 
 /// A longer text is not parsed. Its facts are empty and marked as truncated.
-pub const MAX_TEXT_BYTES: usize = 32 << 20;
+pub(crate) const MAX_TEXT_BYTES: usize = 32 << 20;
 
 /// Extracts the facts of a file. They depend on `text` and on [`Language::of_path`] only, so a
 /// cache can key them by language and content hash. A path of no known language has no facts.

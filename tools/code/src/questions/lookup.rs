@@ -1,9 +1,10 @@
 //! From a symbol as a person writes it to its definition.
 
 use engram_proto::v1::Memory;
+use engram_types::filter::quoted;
 
 use super::limits::{CANDIDATES_MAX, NAMESAKES_MAX, SYMBOL_BYTES_MAX};
-use super::reads::{equals, quoted};
+use super::reads::equals;
 use super::{Error, Index, Item, Questions};
 use crate::schema::{self, ID_BYTES_MAX, IndexState, Language, property};
 

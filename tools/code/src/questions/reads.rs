@@ -6,6 +6,7 @@ use engram_proto::v1::neighbors_request::Direction;
 use engram_proto::v1::{
     GetRequest, ListRequest, Memory, NeighborsRequest, NeighborsResponse, SearchMode, SearchRequest,
 };
+use engram_types::filter::quoted;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::item::{Details, OpenNames};
@@ -23,18 +24,6 @@ const ALTERNATIVES_BYTES: usize = 3_900;
 
 /// Some places, and whether there are more.
 pub(crate) type Places = (Vec<Unresolved>, bool);
-
-/// A text as a literal of a filter.
-pub(crate) fn quoted(text: &str) -> String {
-    let mut literal = String::from('"');
-    for character in text.chars() {
-        match character {
-            '\\' | '"' | '\n' | '\r' | '\t' => literal.extend(character.escape_default()),
-            _ => literal.push(character),
-        }
-    }
-    literal + "\""
-}
 
 /// The test `property.KEY = "TEXT"`.
 pub(crate) fn equals(key: &str, text: &str) -> String {

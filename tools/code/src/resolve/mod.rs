@@ -36,7 +36,8 @@ use std::sync::Arc;
 use file::{Home, Item};
 use items::Items;
 pub(crate) use markdown::OpenLink;
-pub use output::{How, Key, Reason, Reference, Relation, Resolved, Target, Unresolved};
+pub(crate) use output::How;
+pub use output::{Key, Reason, Reference, Relation, Resolved, Target, Unresolved};
 use rustc_hash::FxHashMap;
 
 use crate::languages::FileFacts;

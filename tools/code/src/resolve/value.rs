@@ -197,7 +197,7 @@ impl<'p> Found<'p> {
     }
 
     /// Whether this is a definition outside the project.
-    pub fn is_external(self) -> bool {
+    pub(crate) fn is_external(self) -> bool {
         self.is(Reason::External) || matches!(self.value, Value::Def(def) if def.is_library())
     }
 

@@ -38,7 +38,6 @@ use crate::schema::IndexState;
 
 /// The text can quote users' text, so escape it for a terminal.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum TeamError {
     #[error("{cause}")]
     Invalid { cause: String, next: &'static str },

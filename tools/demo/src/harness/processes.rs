@@ -23,8 +23,6 @@ use super::wait::{Late, until};
 const READY_LIMIT: Duration = Duration::from_secs(30);
 /// Bytes of a node's log that an error shows.
 const LOG_TAIL_BYTES: usize = 2_000;
-/// If it is set, nothing may be skipped.
-const TEST_ALL: &str = "ENGRAM_TEST_ALL";
 /// How a process ends that was asked to.
 const ENDED_WELL: &str = "exit status: 0";
 
@@ -54,16 +52,6 @@ pub enum ProcessError {
 fn io_error(what: &str) -> impl FnOnce(io::Error) -> ProcessError {
     let what = what.to_owned();
     move |error| ProcessError::Io { what, error }
-}
-
-/// Says why a test with processes cannot be made on this machine.
-///
-/// # Panics
-/// When `ENGRAM_TEST_ALL` says that nothing may be skipped.
-#[deprecated = "the test is counted as passed: mark it #[ignore] instead"]
-pub fn skip(reason: &str) {
-    assert!(std::env::var_os(TEST_ALL).is_none(), "not tested: {reason}");
-    eprintln!("SKIPPED, not passed: {reason}");
 }
 
 /// Where a node listens, as it wrote it to `addresses.json`.
@@ -332,7 +320,7 @@ impl LocalCluster {
     }
 
     /// The processes go on without us.
-    pub fn leave_running(mut self) {
+    pub(crate) fn leave_running(mut self) {
         for node in &mut self.nodes {
             // Dropping a child does not end its process.
             drop(node.child.take());

@@ -6,9 +6,10 @@ mod excel;
 pub(crate) mod numbers;
 
 use engram_encoding::text::Charset;
+use engram_encoding::zip::ZIP_MAGIC;
 
 use crate::archive::Archive;
-use crate::format::{COMPOUND_MAGIC, ZIP_MAGIC};
+use crate::format::COMPOUND_MAGIC;
 use crate::markdown::Writer;
 use crate::table::Table;
 use crate::{Converted, Error, Format, office, open_document};

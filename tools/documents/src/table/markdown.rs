@@ -10,7 +10,6 @@ const SHORT_TABLE_BYTES: usize = 320;
 
 /// Puts the name of its column before each value of a long table. A text that would become too long
 /// is returned unchanged.
-#[doc(hidden)]
 #[must_use]
 pub fn label_tables(text: String) -> String {
     if !text.contains('|') {

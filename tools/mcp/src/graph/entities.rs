@@ -115,7 +115,7 @@ impl Graph {
         // process creates meanwhile must either be found below or get its association afterwards.
         let entities = self.entities(names).await?;
         let forgets = entities.keys().map(|name| {
-            self.space.forget_and_detach(types::ForgetRequest {
+            self.space.forget_with(types::ForgetRequest {
                 id: entity_id(name),
                 ..Default::default()
             })

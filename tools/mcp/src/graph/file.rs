@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use engram_encoding::json::repaired;
 use serde_json::{Map, Value};
 
 use super::records::{Entity, Relation};
 use crate::error::Error;
-use crate::surrogates;
 
 /// Problems that are described. Further ones are only counted.
 const WARNINGS_SHOWN: usize = 20;
@@ -29,7 +29,7 @@ impl MemoryFile {
     /// If the text has something in it but no record, or an entity exceeds a limit.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut reader = Reader::default();
-        reader.read(&surrogates::repaired(text));
+        reader.read(&repaired(text));
         let mut file = reader.file;
         if file.skipped > 0 && file.entities.is_empty() && file.relations.is_empty() {
             return Err(Error::Invalid(format!(

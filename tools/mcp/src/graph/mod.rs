@@ -182,10 +182,10 @@ pub(crate) fn concurrently<T, E, F: Future<Output = Result<T, E>>>(
 
 /// Roughly what a memory takes when it is decoded.
 fn size(memory: &Memory) -> usize {
-    let texts = memory.properties.values().map(|it| match &it.value {
-        Some(types::property_value::Value::Text(text)) => text.len(),
-        _ => 0,
-    });
+    let texts = memory
+        .properties
+        .values()
+        .filter_map(|it| Some(it.as_text()?.len()));
     memory.id.len() + memory.content.len() + texts.sum::<usize>()
 }
 

@@ -166,7 +166,7 @@ async fn search(context: Arc<Context>, given: Search) -> Result<Hits, Error> {
     let window = Window::new(&given.cursor, given.limit)?;
     let space = context.space(&given.space).await?;
     let (answer, warning) = with_fallback(given.mode, |mode| {
-        space.retrieve(types::RetrievalRequest {
+        space.search(types::SearchRequest {
             options: Some(options!(given)),
             query: given.query.clone(),
             filter: given.filter.clone(),
@@ -273,7 +273,7 @@ async fn pack_context(context: Arc<Context>, given: Question) -> Result<Passages
     let space = context.space(&given.space).await?;
     let tokens_max = (context.options.page_bytes / BYTES_PER_TOKEN).min(CONTEXT_TOKENS);
     let (answer, warning) = with_fallback(Mode::Graph, |mode| {
-        space.retrieve_context(types::RetrievalContextRequest {
+        space.context(types::ContextRequest {
             options: Some(options!(given)),
             query: given.query.clone(),
             filter: given.filter.clone(),

@@ -301,7 +301,7 @@ async fn forget(context: Arc<Context>, given: Ids) -> Result<Forgotten, Error> {
     let graph = other.as_ref().unwrap_or(&context.graph);
     Box::pin(graph.delete_entities(&entities)).await?;
     let forgets = plain.into_iter().map(|id| {
-        space.forget_and_detach(types::ForgetRequest {
+        space.forget_with(types::ForgetRequest {
             id,
             ..Default::default()
         })

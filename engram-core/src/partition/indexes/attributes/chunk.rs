@@ -131,7 +131,7 @@ impl<K: Key> Chunk<K> {
         Arc::new(Pairs { keys, rows })
     }
 
-    pub fn pairs_mut(&mut self) -> &mut Pairs<K> {
+    pub(crate) fn pairs_mut(&mut self) -> &mut Pairs<K> {
         if let Form::Packed(..) = self.form {
             self.form = Form::Plain(self.pairs());
         }
@@ -141,7 +141,7 @@ impl<K: Key> Chunk<K> {
         }
     }
 
-    pub fn update_fence(&mut self) {
+    pub(crate) fn update_fence(&mut self) {
         if let Form::Plain(pairs) = &self.form {
             let last = pairs.rows.len() - 1;
             self.last_row = pairs.rows[last];

@@ -35,7 +35,7 @@ impl Edit {
     }
 
     /// As [`Self::apply`]; the pairs of one text share its characters.
-    pub fn apply_text(self, sorted: &mut Texts, text: &str, row: Row, bytes: &mut usize) {
+    pub(crate) fn apply_text(self, sorted: &mut Texts, text: &str, row: Row, bytes: &mut usize) {
         let shared_bytes = text_bytes(text.len());
         match self {
             Self::Insert => {

@@ -50,7 +50,7 @@ impl Matches {
         self.possible.iter()
     }
 
-    pub fn possible_count(&self) -> usize {
+    pub(crate) fn possible_count(&self) -> usize {
         self.possible.count()
     }
 
@@ -96,7 +96,7 @@ impl Attributes {
     }
 
     /// As [`Self::matches`], if the index alone decides every row, within `steps`.
-    pub fn matches_within(
+    pub(crate) fn matches_within(
         &self,
         filter: &Filter,
         now_millis: u64,

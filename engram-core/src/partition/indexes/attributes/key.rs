@@ -3,13 +3,14 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use engram_sort::words::common_prefix;
+
 use super::column::Unvalued;
 use super::key_list::{KeyList, TextList};
 use super::packed::{Numbers, bisect};
 use crate::checkpoint::scaled;
 use crate::index::VectorId;
 use crate::planted::Limit;
-use crate::sort::words::common_prefix;
 use crate::types::{MemoryHash, Unit};
 use crate::value::NumberKey;
 

@@ -3,8 +3,9 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use engram_sort::words::{self, Entry, word};
+
 use super::key::Key;
-use crate::sort::words::{self, Entry, word};
 
 const NUMBER_BYTES: usize = size_of::<u32>();
 

@@ -77,7 +77,7 @@ impl Attributes {
         self.labels.contains(label, row)
     }
 
-    pub fn is_in_scope(&self, name: &str, row: Row) -> bool {
+    pub(crate) fn is_in_scope(&self, name: &str, row: Row) -> bool {
         self.scopes.contains(name, row)
     }
 
@@ -85,7 +85,7 @@ impl Attributes {
         rows_of(&self.labels, label)
     }
 
-    pub fn scope_names(&self) -> Vec<std::sync::Arc<str>> {
+    pub(crate) fn scope_names(&self) -> Vec<std::sync::Arc<str>> {
         self.scopes.distinct_keys()
     }
 
@@ -112,14 +112,14 @@ impl Attributes {
     }
 
     /// The row that holds the schema of a scope.
-    pub fn schema_of(&self, scope: &str) -> Option<Row> {
+    pub(crate) fn schema_of(&self, scope: &str) -> Option<Row> {
         self.labelled(SCHEMA_LABEL).next()?;
         let row = self.row_of(schema_hash(Some(scope)));
         row.filter(|row| self.has_label(SCHEMA_LABEL, *row))
     }
 
     /// Whether the vector index may hold a schema. Release 0.3 let an update give it an embedding.
-    pub fn has_embedded_schema(&self) -> bool {
+    pub(crate) fn has_embedded_schema(&self) -> bool {
         (self.labelled(SCHEMA_LABEL)).any(|row| self.vector(row).is_some())
     }
 
@@ -128,12 +128,12 @@ impl Attributes {
         labels.iter().map(ToString::to_string).collect()
     }
 
-    pub fn count_labelled(&self, label: &str) -> usize {
+    pub(crate) fn count_labelled(&self, label: &str) -> usize {
         len(&runs_of(&self.labels, label))
     }
 
     /// How many entries the property of a lookup has in the index.
-    pub fn entries_for(&self, lookup: &Lookup) -> usize {
+    pub(crate) fn entries_for(&self, lookup: &Lookup) -> usize {
         match &lookup.property {
             Some((path, ValueTest::OneOf(values))) => len(&self.runs_with(path, values)),
             _ => self.len(),
@@ -204,7 +204,7 @@ impl Attributes {
 
     /// Ascending: rows whose value under a top-level key is that of no other row, and none of the `others`. It leaves
     /// out those of which the index cannot tell.
-    pub fn rows_with_own_value(&self, key: &str, others: &[Value]) -> Vec<Row> {
+    pub(crate) fn rows_with_own_value(&self, key: &str, others: &[Value]) -> Vec<Row> {
         let is_complete = !key.contains('.') && self.unindexed_at(key, &[]).is_empty();
         let mut rows = Vec::new();
         if let Some(column) = self.column(key).filter(|_| is_complete) {

@@ -25,6 +25,7 @@ mod turns;
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use self::column::{Edit, Texts};
@@ -38,6 +39,7 @@ use self::rows::RowSet;
 use self::sorted::{Place, Sorted};
 pub(in crate::partition) use self::steps::Steps;
 use self::table::{Entry, Table};
+use crate::cache::Cache;
 use crate::index::VectorId;
 use crate::keys;
 use crate::partition::records::borrowed::{BorrowedMemory, Fields};
@@ -45,7 +47,11 @@ use crate::partition::records::{MemoryRecord, read};
 use crate::planted;
 use crate::scope::{Scope, split_id};
 use crate::storage::{Family, Reader, StorageError};
+use crate::transaction::is_schema_id;
 use crate::types::{MemoryHash, MemoryId, PartitionId, Unit};
+
+/// The records of schemas that one partition keeps in memory, in bytes.
+const SCHEMA_CACHE_BYTES: usize = 8 << 20;
 
 /// The parts of a memory that the index holds. Encoding them takes one allocation, where a clone takes one per text.
 #[derive(Clone, Debug, PartialEq)]
@@ -114,6 +120,16 @@ pub struct MemoryChange {
     pub after: Option<Indexed>,
 }
 
+/// The schemas that were read, by their hashes. Versions of the index share it until a schema changes.
+#[derive(Clone)]
+pub struct SchemaCache(pub Arc<Mutex<Cache<MemoryHash>>>);
+
+impl Default for SchemaCache {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(Cache::new(SCHEMA_CACHE_BYTES))))
+    }
+}
+
 #[derive(Clone, Default)]
 pub struct Attributes {
     table: Table,
@@ -129,6 +145,7 @@ pub struct Attributes {
     properties: Properties,
     /// Memory of all the above but `properties`.
     bytes: usize,
+    pub schema_cache: SchemaCache,
 }
 
 impl Attributes {
@@ -138,7 +155,7 @@ impl Attributes {
     }
 
     /// As [`Self::read`], and shows each record to `visit`, so that one pass fills the keyword index too.
-    pub fn read_with(
+    pub(crate) fn read_with(
         reader: &dyn Reader,
         partition: PartitionId,
         visit: impl FnMut(MemoryHash, &BorrowedMemory<'_>) -> Result<(), StorageError>,
@@ -170,7 +187,7 @@ impl Attributes {
     }
 
     #[cfg(test)]
-    pub fn read_within(budget: Budget, reader: &dyn Reader, partition: PartitionId) -> Self {
+    pub(crate) fn read_within(budget: Budget, reader: &dyn Reader, partition: PartitionId) -> Self {
         let mut empty = Self::default();
         empty.properties.budget = budget;
         empty
@@ -179,6 +196,9 @@ impl Attributes {
     }
 
     pub fn apply(&mut self, change: &MemoryChange) {
+        if (change.before.iter().chain(&change.after)).any(|it| is_schema_id(&it.id)) {
+            self.schema_cache = SchemaCache::default();
+        }
         if change.before == change.after {
             return;
         }
@@ -273,7 +293,7 @@ impl Attributes {
     }
 
     #[inline]
-    pub fn row_of_vector(&self, vector: VectorId) -> Option<Row> {
+    pub(crate) fn row_of_vector(&self, vector: VectorId) -> Option<Row> {
         self.by_vector.get(&vector)
     }
 
@@ -298,7 +318,7 @@ impl Attributes {
     }
 
     /// The id and the confidence of a vector's memory.
-    pub fn describe_owner(&self, vector: VectorId) -> Option<(&str, Unit)> {
+    pub(crate) fn describe_owner(&self, vector: VectorId) -> Option<(&str, Unit)> {
         self.table.id_and_confidence(self.row_of_vector(vector)?)
     }
 

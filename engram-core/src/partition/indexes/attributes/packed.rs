@@ -126,7 +126,7 @@ impl RowLayout {
         self.len.into()
     }
 
-    pub fn consecutive(self) -> Option<Range<Row>> {
+    pub(crate) fn consecutive(self) -> Option<Range<Row>> {
         (self.width == 0).then(|| self.least..self.least + Row::from(self.len))
     }
 

@@ -60,7 +60,7 @@ pub struct Properties {
 impl Properties {
     /// Whether a row's properties can be edited one by one. The key `a.b` shares its path with a field
     /// of `a`, and the mark [`ANY_KEY`] belongs to no single property.
-    pub fn is_separable(&self, before: &Fields<'_>, after: &Fields<'_>, row: Row) -> bool {
+    pub(crate) fn is_separable(&self, before: &Fields<'_>, after: &Fields<'_>, row: Row) -> bool {
         let mut keys = before.properties().chain(after.properties()).map(|it| it.0);
         !self.unindexed.contains(ANY_KEY, row) && keys.all(|key| !key.contains('.'))
     }

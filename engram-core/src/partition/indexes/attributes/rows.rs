@@ -49,7 +49,7 @@ impl RowSet {
         self.0.iter().map(|word| word.count_ones() as usize).sum()
     }
 
-    pub fn intersect(&mut self, other: &Self) {
+    pub(crate) fn intersect(&mut self, other: &Self) {
         self.combine(other, |own, other| own & other);
     }
 
@@ -58,7 +58,7 @@ impl RowSet {
     }
 
     /// Becomes the rows of `all` that it does not hold.
-    pub fn complement(&mut self, all: &Self) {
+    pub(crate) fn complement(&mut self, all: &Self) {
         self.combine(all, |own, all| all & !own);
     }
 

@@ -52,6 +52,7 @@ impl Attributes {
             scopes: Sorted::load(reader)?,
             properties: Properties::load(reader)?,
             bytes: reader.value()?,
+            schema_cache: Default::default(),
         })
     }
 

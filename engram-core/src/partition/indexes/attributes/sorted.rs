@@ -39,7 +39,7 @@ impl<K: Key> Default for Sorted<K> {
 
 impl<K: Key> Sorted<K> {
     /// Memory of one pair, with the spare capacity of its chunk and without a text's characters.
-    pub const PAIR_BYTES: usize = (K::List::KEY_BYTES + size_of::<Row>()) * 9 / 8 + 1;
+    pub(crate) const PAIR_BYTES: usize = (K::List::KEY_BYTES + size_of::<Row>()) * 9 / 8 + 1;
 
     pub fn len(&self) -> usize {
         self.len
@@ -55,7 +55,11 @@ impl<K: Key> Sorted<K> {
     }
 
     /// The first `limit` keys behind a place.
-    pub fn distinct_keys_from(&self, Place(number, mut first): Place, limit: usize) -> Vec<K> {
+    pub(crate) fn distinct_keys_from(
+        &self,
+        Place(number, mut first): Place,
+        limit: usize,
+    ) -> Vec<K> {
         let mut keys: Vec<K> = Vec::new();
         for chunk in self.chunks.iter().skip(number) {
             if keys.len() >= limit {
@@ -78,7 +82,7 @@ impl<K: Key> Sorted<K> {
     }
 
     /// Adds the rows whose key no other row has.
-    pub fn lone_rows(&self, found: &mut Vec<Row>) {
+    pub(crate) fn lone_rows(&self, found: &mut Vec<Row>) {
         let mut last: Option<(K, Option<Row>)> = None;
         for pairs in self.chunks.iter().map(Chunk::pairs) {
             let Pairs { keys, rows } = &*pairs;
@@ -129,7 +133,7 @@ impl<K: Key> Sorted<K> {
     }
 
     /// Whether inserting the key before the end would unpack a chunk.
-    pub fn is_packed_at(&self, key: &K::Query) -> bool {
+    pub(crate) fn is_packed_at(&self, key: &K::Query) -> bool {
         let number = self.chunks.partition_point(|it| it.last_key.query() < key);
         self.chunks
             .get(number)
@@ -259,7 +263,7 @@ impl<K: Key> Sorted<K> {
     }
 
     /// Leaves out the chunks whose bytes another part of the index has saved.
-    pub fn save_except(
+    pub(crate) fn save_except(
         &self,
         writer: &mut Writer<'_>,
         is_shared: impl Fn(RowLayout) -> bool,
@@ -286,7 +290,7 @@ impl<K: Key> Sorted<K> {
     }
 
     /// `shared` returns what [`Self::save_except`] left out.
-    pub fn load_with(
+    pub(crate) fn load_with(
         reader: &mut Reader<'_>,
         shared: impl Fn(RowLayout) -> Option<Bytes>,
     ) -> io::Result<Self> {

@@ -17,7 +17,7 @@ impl Steps {
         left.map(drop)
     }
 
-    pub fn exhaust(&self) {
+    pub(crate) fn exhaust(&self) {
         self.0.set(None);
     }
 

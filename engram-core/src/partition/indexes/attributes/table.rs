@@ -226,7 +226,7 @@ impl Table {
     }
 
     /// `None` if it is damaged.
-    pub fn id_and_confidence(&self, row: Row) -> Option<(&str, Unit)> {
+    pub(crate) fn id_and_confidence(&self, row: Row) -> Option<(&str, Unit)> {
         let (number, at) = place(row);
         let (detail, ids) = match &self.blocks[number] {
             Form::Plain(rows) => (rows.details[at], &rows.ids[..]),
@@ -262,7 +262,7 @@ impl Table {
     }
 
     /// The block that has exactly these rows, in this order.
-    pub fn block_of(&self, layout: RowLayout) -> Option<usize> {
+    pub(crate) fn block_of(&self, layout: RowLayout) -> Option<usize> {
         let (number, at) = place(layout.consecutive()?.start);
         (at == 0 && layout.len() == block_len(self.len, number)).then_some(number)
     }

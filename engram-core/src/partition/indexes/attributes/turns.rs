@@ -22,7 +22,7 @@ impl Attributes {
     }
 
     /// False only if no memory has a validity.
-    pub fn may_have_validity(&self) -> bool {
+    pub(crate) fn may_have_validity(&self) -> bool {
         let unindexed = &self.properties.unindexed;
         let may_have =
             |key| self.properties.paths.contains_key(key) || unindexed.get(key).is_some();
@@ -41,7 +41,7 @@ impl Attributes {
     }
 
     /// The messages whose turn key may be missing from the index, because that has reached a limit.
-    pub fn unindexed_turns(&self) -> impl Iterator<Item = MemoryHash> + '_ {
+    pub(crate) fn unindexed_turns(&self) -> impl Iterator<Item = MemoryHash> + '_ {
         let keys = [PROPERTY, ANY_KEY].into_iter();
         let rows = keys.flat_map(|key| rows_of(&self.properties.unindexed, key));
         (rows.filter(|row| self.is_message(*row))).map(|row| self.hash(row))

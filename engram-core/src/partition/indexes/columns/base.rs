@@ -188,7 +188,7 @@ impl Base {
     }
 
     #[inline]
-    pub fn edges_of(&self, kind: Name) -> Range<u32> {
+    pub(crate) fn edges_of(&self, kind: Name) -> Range<u32> {
         let extent = self.extent(kind);
         extent.first..extent.first + extent.counts.all
     }
@@ -241,7 +241,7 @@ impl Base {
     }
 
     /// Checks the arrays in files against their checksums once more.
-    pub fn is_still_intact(&self) -> bool {
+    pub(crate) fn is_still_intact(&self) -> bool {
         let mut blocks = self.arrays().into_iter().filter_map(|it| it.1);
         blocks.all(Block::is_still_intact)
     }

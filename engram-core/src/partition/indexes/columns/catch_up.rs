@@ -61,12 +61,12 @@ impl Progress {
         }
     }
 
-    pub fn has_overlay(&self) -> bool {
+    pub(crate) fn has_overlay(&self) -> bool {
         self.overlay.is_some()
     }
 
     /// Whether neither time nor the overlay makes the graph differ from the records.
-    pub fn is_logged(&self) -> bool {
+    pub(crate) fn is_logged(&self) -> bool {
         self.expired.is_empty() && self.overlay.is_none()
     }
 
@@ -75,7 +75,7 @@ impl Progress {
     }
 
     /// The subjects outside the change log that may differ between two states.
-    pub fn unlogged_changes(&self, other: &Self) -> Vec<Subject> {
+    pub(crate) fn unlogged_changes(&self, other: &Self) -> Vec<Subject> {
         let mut changed = Vec::new();
         if self.expired != other.expired {
             let [own, others] =
@@ -148,7 +148,7 @@ impl Version {
     }
 
     /// The hashes ascend.
-    pub fn set_memories(&mut self, memories: &[(MemoryHash, Option<&MemoryRecord>)]) {
+    pub(crate) fn set_memories(&mut self, memories: &[(MemoryHash, Option<&MemoryRecord>)]) {
         // Copies of one row take their exact size at once.
         let (mut row, mut joining) = (Row::default(), Vec::new());
         for (hash, record) in memories {
@@ -261,12 +261,12 @@ impl Version {
     }
 
     /// Makes finding the ends of these edges faster.
-    pub fn fetch_ends<'k>(&self, keys: impl Iterator<Item = &'k EdgeKey>) {
+    pub(crate) fn fetch_ends<'k>(&self, keys: impl Iterator<Item = &'k EdgeKey>) {
         let ends = Vec::from_iter(keys.flat_map(|it| [it.from, it.to]));
         self.base.nodes.fetch(&ends);
     }
 
-    pub fn remove_edges(&mut self, keys: &[&EdgeKey]) {
+    pub(crate) fn remove_edges(&mut self, keys: &[&EdgeKey]) {
         let mut edges = Vec::with_capacity(keys.len());
         for keys in keys.chunks(FETCHED_EDGES) {
             self.fetch_ends(keys.iter().copied());
@@ -288,7 +288,7 @@ impl Version {
     }
 
     /// `row` is a buffer.
-    pub fn set_edge(
+    pub(crate) fn set_edge(
         &mut self,
         key: &EdgeKey,
         (target, value): (&MemoryId, &EdgeValue),

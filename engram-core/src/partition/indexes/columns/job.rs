@@ -60,7 +60,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read, or a temporary file cannot be written. Statements then read the records.
-    #[doc(hidden)]
     pub fn maintain_columns(&self, now: Duration, long_bytes: usize) -> Result<bool, StorageError> {
         self.maintain_columns_with(now, long_bytes, &self.store)
     }
@@ -107,7 +106,6 @@ impl Partition {
     }
 
     /// Blocks while the job builds a first base that a statement has missed. Returns whether that has yet to be built.
-    #[doc(hidden)]
     #[must_use]
     pub fn await_columns(&self) -> bool {
         let shared = Arc::clone(&self.published.read().columns.shared);
@@ -122,7 +120,6 @@ impl Partition {
     }
 
     /// Whether statements have to do without columns until [`Self::maintain_columns`] is called.
-    #[doc(hidden)]
     #[must_use]
     pub fn wants_columns(&self) -> bool {
         let published = self.published.read();
@@ -131,7 +128,6 @@ impl Partition {
 
     /// Drops the columns until a statement needs them. A branch does so when a purge in an ancestor may have erased
     /// records under them.
-    #[doc(hidden)]
     pub fn discard_columns(&self) {
         let discarded = std::mem::take(&mut self.published.write().columns);
         drop(discarded);

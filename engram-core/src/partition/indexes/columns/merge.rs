@@ -116,7 +116,7 @@ impl Version {
         self.progress.is_logged() && keys <= MERGED_KEYS_MAX && self.base.is_still_intact()
     }
 
-    pub fn visit_nodes<E>(
+    pub(crate) fn visit_nodes<E>(
         &self,
         names: &mut Names,
         visit: &mut dyn FnMut(MemoryHash, &Row) -> Result<(), E>,
@@ -136,7 +136,11 @@ impl Version {
         Ok(())
     }
 
-    pub fn visit_edges<E>(&self, names: &mut Names, visit: EdgeSink<'_, E>) -> Result<(), E> {
+    pub(crate) fn visit_edges<E>(
+        &self,
+        names: &mut Names,
+        visit: EdgeSink<'_, E>,
+    ) -> Result<(), E> {
         let source = |edge: u32| self.other_end(edge, Heading::In);
         let order = |a: u32, b: u32| {
             (self.kind(a).cmp(&self.kind(b)))

@@ -228,11 +228,13 @@ impl ColumnIndex {
 }
 
 impl PinnedColumns {
-    /// Blocks. `None` if the reader has to do without columns for now.
+    /// Blocks. `None` if the reader has to do without columns for now. `is_amid_pieces`: a large transaction is being
+    /// applied, faster than readers could follow it.
     pub fn view(
         &self,
         source: Source<'_>,
         scope: Option<&str>,
+        is_amid_pieces: bool,
     ) -> Result<Option<ColumnView>, StorageError> {
         let Some(log) = self
             .index
@@ -242,7 +244,7 @@ impl PinnedColumns {
         else {
             return Ok(None);
         };
-        let version = self.version_for_reader(log, source)?;
+        let version = self.version_for_reader(log, source, is_amid_pieces)?;
         let mut state = self.index.shared.state.lock();
         (state.was_read, state.followed_unread) = (true, 0);
         state.was_missed |= version.is_none();
@@ -254,6 +256,7 @@ impl PinnedColumns {
         &self,
         log: &ChangeLog,
         source: Source<'_>,
+        is_amid_pieces: bool,
     ) -> Result<Option<Arc<Version>>, StorageError> {
         let is_behind = self
             .nearest(log)
@@ -270,7 +273,7 @@ impl PinnedColumns {
             .as_ref()
             .is_some_and(|it| it.progress.position > log.end());
         advancing.take_if(|_| is_overtaken);
-        let changes_max = if is_overtaken {
+        let changes_max = if is_overtaken || is_amid_pieces {
             READER_RECORDS_MAX
         } else {
             READER_CHANGES_MAX

@@ -85,7 +85,7 @@ impl Names {
     }
 
     /// Whether it is neither reserved nor a scope.
-    pub fn is_of_graph(&self, name: Name) -> bool {
+    pub(crate) fn is_of_graph(&self, name: Name) -> bool {
         matches!(
             self.texts.get(name.index().wrapping_sub(Name::RESERVED)),
             Some((Namespace::Graph, _))

@@ -144,7 +144,7 @@ impl Row {
         );
     }
 
-    pub fn set_borrowed(&mut self, memory: &BorrowedMemory<'_>, names: &mut Names) {
+    pub(crate) fn set_borrowed(&mut self, memory: &BorrowedMemory<'_>, names: &mut Names) {
         let fields = &memory.fields;
         self.set_labels(memory.id, fields.labels.iter().copied(), names);
         for (key, value) in fields.properties() {
@@ -158,7 +158,7 @@ impl Row {
         );
     }
 
-    pub fn add_edge_properties(
+    pub(crate) fn add_edge_properties(
         &mut self,
         encoded: &[u8],
         names: &mut Names,
@@ -205,7 +205,7 @@ impl Row {
     }
 
     /// Returns the edge's type. `is_local` says that the partition has its target, which saves hashing the id.
-    pub fn set_edge(
+    pub(crate) fn set_edge(
         &mut self,
         edge: &LiveEdge<'_>,
         is_local: bool,
@@ -258,7 +258,7 @@ impl Row {
         self.push(key, kind, position);
     }
 
-    pub fn push_value(&mut self, key: Name, value: ValueRef<'_>) {
+    pub(crate) fn push_value(&mut self, key: Name, value: ValueRef<'_>) {
         match value {
             ValueRef::Null => self.push(Name::HAS_NULL, kind::BOOLEAN, 1),
             ValueRef::Boolean(it) => self.push(key, kind::BOOLEAN, it.into()),

@@ -58,12 +58,12 @@ impl Samples {
     }
 
     /// For a node that comes, goes or changes its labels. Any part may have edges to it.
-    pub fn drop_joined(&self) {
+    pub(crate) fn drop_joined(&self) {
         self.0.lock().retain(|it| it.0.parts == 1);
     }
 
     /// Whether [`Self::touch`] may drop a sample for this node. Most nodes lie behind all samples.
-    pub fn may_hold(&mut self, hash: MemoryHash) -> bool {
+    pub(crate) fn may_hold(&mut self, hash: MemoryHash) -> bool {
         let number = |it: MemoryHash| u128::from_be_bytes(it.0);
         let mut kept = self.0.get_mut().iter();
         kept.any(|it| it.1.last.is_none_or(|last| number(last) >= number(hash)))

@@ -42,7 +42,7 @@ impl ScopeEdges {
 }
 
 impl Version {
-    pub fn scope_edges(&self, scope: Name) -> ScopeEdges {
+    pub(crate) fn scope_edges(&self, scope: Name) -> ScopeEdges {
         let known = self.summaries.scopes.lock().get(&scope).cloned();
         let mut edges = known.unwrap_or_else(|| {
             let edges = self.stored_scope_edges(scope);
@@ -92,7 +92,7 @@ impl Version {
     }
 
     /// An edge comes or goes.
-    pub fn count_scoped_edge(&mut self, ends: [u32; 2], kind: Name, step: i64) {
+    pub(crate) fn count_scoped_edge(&mut self, ends: [u32; 2], kind: Name, step: i64) {
         let [from, to] = ends.map(|it| self.scope_in(self.labels(it)));
         for scope in from.into_iter().chain(to.filter(|_| from != to)) {
             self.delta.scopes.edit(scope).add(kind, from == to, step);
@@ -100,7 +100,7 @@ impl Version {
     }
 
     /// A node with these labels comes or goes, while its edges stay.
-    pub fn count_scoped_node(&mut self, vertex: u32, labels: &[u32], step: i64) {
+    pub(crate) fn count_scoped_node(&mut self, vertex: u32, labels: &[u32], step: i64) {
         let Some(scope) = self.scope_in(labels) else {
             return;
         };

@@ -47,7 +47,7 @@ impl<T: Clone> Sparse<T> {
 
     /// Whether it may have one of the 64 keys that differ from this one only in their last bits.
     #[inline(always)]
-    pub fn has_any_near(&self, key: u32) -> bool {
+    pub(crate) fn has_any_near(&self, key: u32) -> bool {
         let [a, b, c, _] = path(key);
         let leaves = self.0.get(a).and_then(|it| it.as_ref()?[b].as_ref());
         leaves.is_some_and(|it| it[c].is_some() || it[c ^ 1].is_some())

@@ -107,7 +107,7 @@ impl<'a> Column<'a> {
 
     /// Reads rows that are all in one chunk into cells that are null so far.
     #[inline(always)]
-    pub fn read_chunk(&self, rows: &[u32], cells: &mut [Cell<'a>]) {
+    pub(crate) fn read_chunk(&self, rows: &[u32], cells: &mut [Cell<'a>]) {
         let Some(chunk) = self.chunk_of(rows[0]) else {
             return;
         };
@@ -154,7 +154,7 @@ impl<'a> Column<'a> {
     }
 
     /// Adds the cells of a chunk to its rows.
-    pub fn copy_chunk(&self, number: u32, key: Name, rows: &mut [Row]) {
+    pub(crate) fn copy_chunk(&self, number: u32, key: Name, rows: &mut [Row]) {
         let Some(chunk) = self.chunk_of(number * CHUNK_ROWS) else {
             return;
         };

@@ -310,7 +310,7 @@ impl Version {
     }
 
     #[inline(always)]
-    pub fn typed_edges(&self, from: (u32, Heading), kind: Name) -> Patched<'_> {
+    pub(crate) fn typed_edges(&self, from: (u32, Heading), kind: Name) -> Patched<'_> {
         match self.window(from, &self.base.edges_of(kind)) {
             Some((window, len)) => Patched::new(&window[..len], None),
             None => self.of_type(self.edges(from.0, from.1), kind),
@@ -318,7 +318,7 @@ impl Version {
     }
 
     /// The types that may occur among the edges of a vertex, each once.
-    pub fn types_among(&self, edges: Patched<'_>) -> Vec<Name> {
+    pub(crate) fn types_among(&self, edges: Patched<'_>) -> Vec<Name> {
         let mut types = Vec::new();
         for mut rest in [edges.stored, edges.added] {
             while let Some(kind) = rest.first().map(|it| self.kind(*it)) {
@@ -353,7 +353,7 @@ impl Version {
 
     /// Compares two edges of one vertex by their other end, then by their relation.
     #[inline]
-    pub fn order_edges(&self, [a, b]: [u32; 2], heading: Heading) -> Ordering {
+    pub(crate) fn order_edges(&self, [a, b]: [u32; 2], heading: Heading) -> Ordering {
         let text = |edge| self.base.names.read().text(self.relation(edge));
         (self.order(self.other_end(a, heading), self.other_end(b, heading)))
             .then_with(|| text(a).cmp(&text(b)))
@@ -365,7 +365,12 @@ impl Version {
     }
 
     /// As [`Self::find_edge`], for a caller that has the ends and the type.
-    pub fn find_between(&self, ends: [u32; 2], kind: Name, relation: &Relation) -> Option<u32> {
+    pub(crate) fn find_between(
+        &self,
+        ends: [u32; 2],
+        kind: Name,
+        relation: &Relation,
+    ) -> Option<u32> {
         let (edges, is_plain) = (self.between(ends, kind), relation.ordinal().is_empty());
         let compare = |edge: &u32| match self.relation(*edge) {
             name if is_plain && name == kind => Ordering::Equal,

@@ -1,5 +1,6 @@
 //! The background work on declared indexes: starting, building, catching up, merging, linking, and dropping unused ones.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::partition::{GraphView, Partition};
 use crate::planted::Limit;
 use crate::split::SplitStage;
 use crate::storage::StorageError;
-use crate::transaction::{is_schema_copy, schema_hash};
+use crate::transaction::schema_hash;
 use crate::types::Sequence;
 
 /// Fewer changes are left to the readers.
@@ -23,9 +24,7 @@ const LAG_MIN: Limit = scaled(1 << 10, 16);
 const BUILDING_RUNS: usize = 128;
 /// How often the job looks whether an unused index is still declared.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
-/// How long a partition that does not hold the schema keeps an unused declared index, which may have been dropped.
-const DECLARED_INDEX_IDLE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
-/// Each index reads all changes of its partition. So a scope's index with fewer entries is dropped once it has read so
+/// An index may read all changes of its partition. So a scope's index with fewer entries is dropped once it has read so
 /// many changes for each entry without a use: building it again costs less.
 const SMALL_SCOPE_ENTRIES: usize = 4 << 10;
 const CHANGES_PER_ENTRY: usize = 32;
@@ -38,17 +37,16 @@ const SCHEMA_DELAY: Duration = Duration::from_secs(1);
 pub struct SchemaWatch {
     read_at: Option<Sequence>,
     due: Option<Duration>,
-    /// Whether the partition has had the schema since it was opened.
-    was_stored: bool,
     /// Each is started only once, so a build that fails is not repeated until a statement asks for it.
-    started: Vec<Shape>,
+    started: BTreeSet<Shape>,
+    /// Of the schema that they are from.
+    digest: Option<u128>,
 }
 
 #[derive(Default)]
 pub struct Schedule {
-    /// The last use that the job has noticed, with the time and the end of the log then.
+    /// The last use that the job has noticed, with the end of the log then.
     use_count: Option<u64>,
-    used_at: Duration,
     used_position: usize,
     checked_at: Duration,
 }
@@ -101,7 +99,6 @@ impl Partition {
     ///
     /// # Errors
     /// When the schema cannot be read.
-    #[doc(hidden)]
     pub fn start_declared(&self, now: Duration, bytes_max: usize) -> Result<(), StorageError> {
         let (shared, sequence) = {
             let published = self.published.read();
@@ -123,16 +120,17 @@ impl Partition {
         }
         watch.read_at = Some(sequence);
         watch.due = None;
-        let row = self.published.read().attributes.row_of(schema_hash(None));
-        if row.is_none() {
-            watch.started.clear();
+        if !self.has_space_schema() {
+            (watch.started, watch.digest) = Default::default();
             return Ok(());
         }
-        watch.was_stored = true;
         let view = self.declared_view(None);
-        if let Some((pin, schema)) = view.declared.pin.as_ref().zip(view.schema_of(None)?) {
-            let shapes = language.eager_shapes(schema);
-            for shape in shapes.iter().filter(|it| !watch.started.contains(it)) {
+        if let Some((pin, schema)) =
+            (view.declared.pin.as_ref()).zip(view.schema(schema_hash(None))?)
+            && watch.digest.replace(schema.digest()) != Some(schema.digest())
+        {
+            let shapes = BTreeSet::from_iter(language.eager_shapes(&schema.properties));
+            for shape in shapes.difference(&watch.started) {
                 pin.shared
                     .get_or_insert(shape, || pin.begin(&view, shape, bytes_max));
             }
@@ -146,7 +144,6 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read. The index is then dropped until its next use.
-    #[doc(hidden)]
     pub fn maintain_declared(&self, now: Duration) -> Result<bool, StorageError> {
         let (shared, end) = match &*self.published.read() {
             it if it.declared.is_on() && !it.dropped => {
@@ -160,7 +157,7 @@ impl Partition {
         let mut has_worked = false;
         for index in shared.all() {
             let kept = self
-                .is_wanted((&shared, &index), (now, end), language)
+                .is_wanted(&index, (now, end), language)
                 .and_then(|is_wanted| {
                     has_worked |=
                         is_wanted && self.maintain_index((&shared, &index), end, language)?;
@@ -179,7 +176,6 @@ impl Partition {
     }
 
     /// Drops the declared indexes until their next use. See [`Self::discard_columns`].
-    #[doc(hidden)]
     pub fn discard_declared(&self) {
         let discarded = std::mem::take(&mut self.published.write().declared);
         drop(discarded);
@@ -194,7 +190,7 @@ impl Partition {
 
     fn is_wanted(
         &self,
-        (shared, index): (&Shared, &Index),
+        index: &Index,
         (now, end): (Duration, usize),
         language: &dyn Language,
     ) -> Result<bool, StorageError> {
@@ -203,7 +199,6 @@ impl Partition {
         if schedule.use_count != use_count {
             *schedule = Schedule {
                 use_count,
-                used_at: now,
                 used_position: end,
                 checked_at: now,
             };
@@ -220,21 +215,13 @@ impl Partition {
         }
         schedule.checked_at = now;
         let view = self.declared_view(None);
-        if let Some(scope) = shape.scope.as_deref()
-            && view
-                .schema_of(Some(scope))?
-                .is_some_and(|it| language.declares(it, shape))
-        {
-            return Ok(true);
+        for scope in BTreeSet::from([shape.scope.as_deref(), None]) {
+            let schema = view.schema(schema_hash(scope))?;
+            if schema.is_some_and(|it| language.declares(&it.properties, shape)) {
+                return Ok(true);
+            }
         }
-        // Until the cluster's upgrade to 0.4, a partition has no copy of the schema.
-        let may_lack_copy = shape.scope.is_none()
-            && is_schema_copy(self.slots(), schema_hash(None))
-            && !shared.schema.lock().was_stored;
-        Ok(match view.schema_of(None)? {
-            Some(schema) => language.declares(schema, shape),
-            None => may_lack_copy && now < schedule.used_at + DECLARED_INDEX_IDLE_MAX,
-        })
+        Ok(false)
     }
 
     fn maintain_index(
@@ -247,7 +234,10 @@ impl Partition {
         let lag = end.saturating_sub(version.log.end());
         // A branch that has not used an index keeps what it shares with its parent.
         let is_shared = index.origin.is_some() && index.used.load(Ordering::Relaxed) == 0;
-        let lags = !version.is_ready() || lag > LAG_MIN.get();
+        // An index that no change concerns only has to let the log be trimmed.
+        let lags = !version.is_ready()
+            || lag > LOG_KEPT.get()
+            || lag > LAG_MIN.get() && shared.was_touched(&version.shape, version.log.end());
         if is_shared && lag <= LOG_KEPT.get() || !lags && !version.is_untidy() {
             return Ok(false);
         }

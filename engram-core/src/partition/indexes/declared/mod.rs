@@ -30,6 +30,7 @@ pub(in crate::partition) use self::reader::PinnedDeclared;
 pub use self::search::{Answer, Probe, Request, Statistics, TextSearch};
 pub use self::shape::{Content, Language, Method, Shape, VectorMethod, Work, install};
 pub use self::version::{Cursor, Source, Version};
+use super::attributes::MemoryChange;
 use super::columns::log::ChangeLog;
 use crate::checkpoint::scaled;
 use crate::history::Subject;
@@ -41,6 +42,8 @@ const DECLARED_INDEXES_HELD_MAX: usize = 4_096;
 const DECLARED_INDEX_LAG_MAX: Limit = scaled(2 << 20, 4 << 10);
 /// The log keeps so many changes that all indexes have read, for older snapshots.
 const LOG_KEPT: Limit = scaled(64 << 10, 64);
+/// The labels and types whose last change is remembered.
+const TOUCHED_NAMES: usize = 64 << 10;
 const MEMORY_SHARE: u64 = 4;
 const INDEX_BYTES_MIN: usize = 32 << 20;
 /// Memory for a declared index that no checkpoint holds, or a quarter of the node's memory for data: in a pack, or in a
@@ -74,6 +77,15 @@ struct Shared {
     /// Held by the job, and while a checkpoint is written. Only its holder replaces large runs or trims the log.
     working: Mutex<()>,
     schema: Mutex<job::SchemaWatch>,
+    touched: Mutex<Touched>,
+}
+
+/// Where the log ended after the last change of each label and type, so that an index skips the changes of others.
+#[derive(Default)]
+struct Touched {
+    by_name: BTreeMap<String, usize>,
+    /// After the last change whose names are not known.
+    any: usize,
 }
 
 struct Index {
@@ -112,6 +124,16 @@ impl Index {
 }
 
 impl Shared {
+    /// Whether a change behind this position of the log may concern an index.
+    fn was_touched(&self, shape: &Shape, position: usize) -> bool {
+        let touched = self.touched.lock();
+        let mut ends = (shape.labels.iter()).filter_map(|it| touched.by_name.get(it));
+        // An edge belongs to a scope only while its source exists, whatever labels that has.
+        shape.is_on_edges && shape.scope.is_some()
+            || touched.any > position
+            || ends.any(|end| *end > position)
+    }
+
     fn all(&self) -> Vec<Arc<Index>> {
         self.indexes.lock().values().cloned().collect()
     }
@@ -155,6 +177,7 @@ impl DeclaredIndexes {
             .into_iter()
             .map(|it| (Arc::clone(&it.latest().shape), it));
         made.shared.indexes.lock().extend(named);
+        made.shared.touched.lock().any = made.log.end();
         made
     }
 
@@ -162,8 +185,13 @@ impl DeclaredIndexes {
         !self.shared.indexes.lock().is_empty()
     }
 
-    /// Without an index, nothing is logged unless a snapshot is open that may begin one.
-    pub fn note(&mut self, subjects: impl IntoIterator<Item = Subject>) {
+    /// Without an index, nothing is logged unless a snapshot is open that may begin one. `memories` has the changes of
+    /// all memories among the subjects, if they are known.
+    pub fn note(
+        &mut self,
+        subjects: impl IntoIterator<Item = Subject>,
+        memories: Option<&[MemoryChange]>,
+    ) {
         // In this order, since a snapshot adds its index before it closes.
         let (is_pinned, is_on) = (Arc::weak_count(&self.owner) > 0, self.is_on());
         if !is_pinned && !is_on {
@@ -173,9 +201,31 @@ impl DeclaredIndexes {
         if !is_on && self.log.len() > LOG_KEPT.get() {
             self.log = self.log.tail(self.log.end());
         }
+        let start = self.log.end();
         self.log.push(subjects.into_iter().collect());
         if self.log.len() > DECLARED_INDEX_LAG_MAX.get() {
-            self.discard();
+            return self.discard();
+        }
+        let (mut touched, end) = (self.shared.touched.lock(), self.log.end());
+        let Some(memories) = memories.filter(|_| is_on && touched.by_name.len() < TOUCHED_NAMES)
+        else {
+            (touched.by_name, touched.any) = (BTreeMap::new(), end);
+            return;
+        };
+        let mut touch = |name: &str| match touched.by_name.get_mut(name) {
+            Some(last) => *last = end,
+            None => touched.by_name.extend([(name.to_owned(), end)]),
+        };
+        for image in memories
+            .iter()
+            .flat_map(|it| it.before.iter().chain(&it.after))
+        {
+            image.fields().labels.into_iter().for_each(&mut touch);
+        }
+        for subject in self.log.since(start) {
+            if let Subject::Edge(key) = subject {
+                touch(key.relation.type_name());
+            }
         }
     }
 

@@ -106,7 +106,7 @@ impl Pin {
             return Ok(latest);
         }
         let moved = latest
-            .moved_to(&self.log)
+            .moved_to(&self.log, &self.shared)
             .filter(|it| it.stale_count() <= DECLARED_INDEX_LAG_MAX.get());
         let moved = moved.unwrap_or_else(|| self.begin(view, &latest.shape, latest.bytes_max));
         let (next, changes) = moved.step(&view.logged_records(), language)?;
@@ -128,7 +128,7 @@ impl Pin {
             }
             it if it.log.end() == self.log.end() && !it.is_ready() => Break(Answer::Progressed),
             it if it.cursor.is_some() && self.has_job() => Break(Answer::Waiting),
-            it => Continue(Arc::new(match it.moved_to(&self.log) {
+            it => Continue(Arc::new(match it.moved_to(&self.log, &self.shared) {
                 // What it shares with the partition does not count.
                 Some(moved) => Version {
                     bytes_max: request.bytes_max.saturating_add(moved.resident_bytes()),

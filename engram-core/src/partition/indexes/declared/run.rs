@@ -209,12 +209,12 @@ impl Layer {
             .saturating_sub(self.dead.len() as usize)
     }
 
-    pub fn is_worn(&self) -> bool {
+    pub(crate) fn is_worn(&self) -> bool {
         self.dead.len() * DEAD_SHARE > u64::from(self.run.len())
     }
 
     /// Whether the run still has the values of a dead entry.
-    pub fn holds_dead_values(&self) -> bool {
+    pub(crate) fn holds_dead_values(&self) -> bool {
         self.live() < self.run.order.len()
     }
 

@@ -56,7 +56,7 @@ impl DeclaredIndexes {
         let exists =
             |name: &str| Scope::new(name).is_ok_and(|it| attributes.members(&it).next().is_some());
         for index in self.shared.all() {
-            let version = index.latest().moved_to(&self.log);
+            let version = index.latest().moved_to(&self.log, &self.shared);
             if let Some(version) = version.filter(|it| it.shape.scope.as_deref().is_none_or(exists))
             {
                 writer.separate()?;

@@ -60,10 +60,10 @@ pub trait Language: Sync {
     fn content(&self, method: &Method, values: Vec<Value>) -> Option<Content>;
 
     /// Whether the properties of a schema still ask for an index of this shape.
-    fn declares(&self, schema: Values, shape: &Shape) -> bool;
+    fn declares(&self, schema: &Values, shape: &Shape) -> bool;
 
     /// The indexes in the properties of a space's schema that are built before their first use.
-    fn eager_shapes(&self, schema: Values) -> Vec<Shape>;
+    fn eager_shapes(&self, schema: &Values) -> Vec<Shape>;
 
     /// `None` if it was stopped.
     fn statistics(
@@ -95,7 +95,9 @@ pub(super) fn language() -> Option<&'static dyn Language> {
 }
 
 impl Content {
-    pub(super) fn bytes(&self) -> usize {
+    /// About what it takes in memory.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
         match self {
             Self::Vector(components) => size_of_val(&components[..]),
             Self::Terms(fields) => {

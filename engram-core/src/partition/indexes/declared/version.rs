@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::run::{Entries, Layer, digest_of};
-use super::{ChangeLog, Language, Shape};
+use super::{ChangeLog, Content, Language, Shape, Shared};
 use crate::checkpoint::scaled;
 use crate::history::Subject;
 use crate::index::FixedGraph;
@@ -103,6 +103,16 @@ impl Version {
         }
     }
 
+    /// A finished index of these entries, which are its documents from 0 on.
+    pub fn of(shape: Shape, contents: Vec<Content>) -> Self {
+        let named = (0_u32..).zip(contents);
+        let entries = named.map(|(at, it)| (at.to_be_bytes().to_vec(), (Default::default(), it)));
+        let mut version = Self::new(shape, usize::MAX);
+        version.add(&entries.collect());
+        version.cursor = None;
+        version
+    }
+
     pub fn is_ready(&self) -> bool {
         self.stale.is_empty() && self.cursor.is_none()
     }
@@ -120,7 +130,7 @@ impl Version {
     }
 
     /// Notes that the records of these subjects may differ from their entries.
-    pub fn invalidate<'a>(&mut self, subjects: impl IntoIterator<Item = &'a Subject>) {
+    pub(super) fn invalidate<'a>(&mut self, subjects: impl IntoIterator<Item = &'a Subject>) {
         let mut subjects = Vec::from_iter(subjects.into_iter().filter(|it| self.shape.follows(it)));
         subjects.sort_unstable();
         subjects.dedup();
@@ -130,7 +140,7 @@ impl Version {
     }
 
     /// This version at the end of another log, earlier or later. `None` if the changes in between are no longer known.
-    pub(super) fn moved_to(&self, log: &ChangeLog) -> Option<Self> {
+    pub(super) fn moved_to(&self, log: &ChangeLog, shared: &Shared) -> Option<Self> {
         let later = if self.log.end() <= log.end() {
             log
         } else {
@@ -142,7 +152,9 @@ impl Version {
                 log: log.clone(),
                 ..self.clone()
             };
-            moved.invalidate(later.since(earlier));
+            if shared.was_touched(&self.shape, earlier) {
+                moved.invalidate(later.since(earlier));
+            }
             moved
         })
     }
@@ -157,7 +169,7 @@ impl Version {
         self.find(&name_of(subject).1).is_some()
     }
 
-    pub fn remove(&mut self, subject: &Subject) {
+    pub(super) fn remove(&mut self, subject: &Subject) {
         if let Some(entry) = self.find(&name_of(subject).1) {
             self.kill(entry);
         }

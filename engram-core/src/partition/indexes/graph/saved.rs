@@ -52,13 +52,6 @@ impl GraphVersion {
         Ok(graph)
     }
 
-    /// Reads the arrays now, instead of in a job.
-    pub fn read_arrays(&mut self) {
-        if let Some(arrays) = self.stored.as_ref().and_then(|stored| stored.open()) {
-            self.set_arrays(arrays);
-        }
-    }
-
     /// This version as `reader` has it, without notes. Its arrays are read if these are.
     pub fn reload(&self, reader: &mut Reader<'_>) -> io::Result<Self> {
         let stored = StoredProjection::load(reader)?;

@@ -89,7 +89,7 @@ impl TextChange {
     }
 
     /// As [`Self::between`], for one of many.
-    pub fn in_batch(
+    pub(crate) fn in_batch(
         hash: MemoryHash,
         [before, after]: [Option<&MemoryRecord>; 2],
         analyser: &mut BatchAnalyser,
@@ -208,12 +208,6 @@ impl TextIndex {
             self.totals.with_terms -= u64::from(length > 0);
             self.totals.length -= u64::from(length);
         }
-    }
-
-    /// Memories in the index.
-    #[cfg(test)]
-    pub fn len(&self) -> usize {
-        self.totals.memories as usize
     }
 
     pub fn bytes(&self) -> usize {

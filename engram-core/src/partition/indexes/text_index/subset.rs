@@ -16,7 +16,7 @@ pub struct Subset<'a> {
 }
 
 impl TextIndex {
-    pub fn subset(&self, memories: impl Iterator<Item = MemoryHash>) -> Subset<'_> {
+    pub(crate) fn subset(&self, memories: impl Iterator<Item = MemoryHash>) -> Subset<'_> {
         let runs = self.runs.iter().map(|run| run as &dyn Layer);
         let layers = runs.chain([&*self.recent as &dyn Layer]);
         let (mut layers, mut pending) = (Vec::from_iter(layers.map(|it| (it, Vec::new()))), 0);

@@ -86,7 +86,7 @@ proptest! {
         prop_assert_eq!(statistics.length, model.values().map(|it| u64::from(it.text.terms.length())).sum::<u64>());
 
         let query = KeywordQuery::weighted(&asked, &statistics);
-        let parts = model.iter().map(|(hash, it)| (*hash, query.contributions(&it.text.terms)));
+        let parts = model.iter().map(|(hash, it)| (*hash, query.contributions(&it.text.terms, "")));
         prop_assert_eq!(index.subset((0..900).map(hash)).contributions(&query), BTreeMap::from_iter(parts));
 
         let accept = |hash: MemoryHash| !hash.0[0].is_multiple_of(3);

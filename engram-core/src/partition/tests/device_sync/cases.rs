@@ -235,7 +235,10 @@ fn a_page_of_chinese_notes_fits_the_log_with_its_terms() {
     ));
     let mut page = device.partition.pending(0).expect("reads");
     for memory in &mut page.memories {
-        memory.state.prepare(&config(), true).expect("is valid");
+        memory
+            .state
+            .prepare(&config(), Some(&mut Default::default()))
+            .expect("is valid");
     }
     assert!(page.has_more && keys::encode(&page).len() < COMMAND_BYTES_MAX / 2);
 }
@@ -247,7 +250,7 @@ fn a_push_waits_for_a_lock_and_the_device_then_gets_the_transaction() {
     hub.apply(|_| prepare(100, label("m", "locked")));
     let command = SyncCommand::Push(Model::of(&config()), one.page_to_push(1, usize::MAX));
     let outcomes = hub.apply(|stamp| PartitionCommand::Sync { stamp, command });
-    assert_eq!(outcomes, [OpOutcome::locked(transaction(100))]);
+    assert_eq!(outcomes, [OpOutcome::Locked(transaction(100))]);
     assert_eq!(hub.content("m").as_deref(), Some("first"));
     assert_eq!(hub.apply(|_| decide(100, true)), [OpOutcome::DONE]);
     one.sync(&hub);

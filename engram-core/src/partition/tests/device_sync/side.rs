@@ -174,7 +174,7 @@ impl Side {
         memories.truncate(items);
         edges.truncate(items);
         for memory in &mut memories {
-            memory.state.prepare(&config(), false).expect("is valid");
+            memory.state.prepare(&config(), None).expect("is valid");
         }
         edges.iter().for_each(|op| op.check().expect("is valid"));
         let device = self.device;

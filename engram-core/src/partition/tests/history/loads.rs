@@ -72,14 +72,12 @@ fn staged(family: &Family, rows: Vec<Op>) -> Result<Load, StorageError> {
             };
             let packed = PackedProperties::pack(&put.properties);
             loader
-                .edge_with(edge, PackedProperties(&packed))
+                .edge(edge, PackedProperties(&packed))
                 .expect("is valid");
         } else if let Op::RememberText(memory, text) = row {
-            loader
-                .memory_with(memory, &[], Some(&text))
-                .expect("is valid");
+            loader.memory(memory, &[], Some(&text)).expect("is valid");
         } else if let Op::Remember(memory) = row {
-            loader.memory(memory).expect("is valid");
+            loader.memory(memory, &[], None).expect("is valid");
         }
     }
     let mut sealed = loader.seal();
@@ -133,10 +131,7 @@ fn contents(partition: &Arc<Partition>) -> String {
         .export_memories(None, 1_000, usize::MAX)
         .expect("reads")
         .memories;
-    let edges = view
-        .export_edges_with(None, 1_000, true)
-        .expect("reads")
-        .edges;
+    let edges = view.export_edges(None, 1_000, true).expect("reads").edges;
     format!(
         "{} {} {memories:?} {edges:?}",
         status.memories, status.edges

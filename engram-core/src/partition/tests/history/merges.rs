@@ -3,10 +3,10 @@
 use super::super::prepared::{decide, prepare, transaction};
 use super::super::support::{CLIENT, P, associate, forget, id, neighbors, remember};
 use super::family::{Family, MERGER};
-use crate::command::{Op, OpOutcome, Update};
+use crate::command::{Op, OpOutcome, PartitionCommand, Update};
 use crate::history::{Choice, Event, HistoryCommand, HistoryOutcome, Policy, Position};
 use crate::partition::{Direction, FoundMemory};
-use crate::types::{PartitionId, Sequence, Value};
+use crate::types::{Hlc, PartitionId, Sequence, Value};
 
 fn forked() -> (Family, PartitionId) {
     let mut family = Family::new();
@@ -246,10 +246,10 @@ fn a_merge_waits_for_a_lock_and_then_keeps_both_changes() {
     let ours = update(|it| it.add_labels = ["ours".into()].into());
     family.apply(P, &prepare(100, ours));
     let spec = family.spec(branch, Policy::default());
-    let outcome = family.command(P, HistoryCommand::Merge(spec.clone()));
+    let (stamp, command) = (Hlc::default(), HistoryCommand::Merge(spec.clone()));
     assert_eq!(
-        OpOutcome::History(outcome),
-        OpOutcome::locked(transaction(100))
+        family.apply(P, &PartitionCommand::History { stamp, command }),
+        [OpOutcome::Locked(transaction(100))]
     );
     assert_eq!(stored(&family, P).unwrap().memory.content, "about a");
     assert_eq!(family.apply(P, &decide(100, true)), [OpOutcome::DONE]);

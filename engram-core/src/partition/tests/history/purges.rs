@@ -3,9 +3,7 @@
 use super::super::support::{P, associate, id, relation, remember};
 use super::super::transactions::commit;
 use super::family::Family;
-use crate::command::{
-    Detach, Expected, Forget, InternalCommand, Op, OpOutcome, PartitionCommand, Update,
-};
+use crate::command::{Detach, Expected, Forget, Op, OpOutcome, PartitionCommand, Update};
 use crate::history::{Event, HistoryCommand};
 use crate::storage::{Family as Column, Order};
 use crate::transaction::{EdgeEdit, Premises};
@@ -82,7 +80,7 @@ fn a_commit_on_a_branch_records_no_source_that_its_parent_has_purged() {
         let mut removal = commit(1, premises, Vec::new());
         let key = EdgeKey::of(&id(SECRET), &id("third"), &relation("r"));
         removal.edges.push((key, EdgeEdit::Remove));
-        let command = PartitionCommand::from(InternalCommand::Commit(Box::new(removal)));
+        let command = PartitionCommand::Commit(Box::new(removal));
         assert_eq!(family.apply(branch, &command), [OpOutcome::DONE]);
         family.get(branch).graph_view(None).summary().state
     });

@@ -160,7 +160,7 @@ fn contents(partitions: &[Arc<Partition>]) -> Vec<String> {
         let view = partition.view();
         let memories = view.export_memories(None, 100, usize::MAX).expect("reads");
         lines.extend(memories.memories.iter().map(|it| format!("{it:?}")));
-        let edges = view.export_edges_with(None, 100, true).expect("reads");
+        let edges = view.export_edges(None, 100, true).expect("reads");
         lines.extend(edges.edges.iter().map(|it| format!("{it:?}")));
         let recalled = partition.recall(&RecallQuery::new(&[0.0; 4], 100));
         let hits = recalled.expect("recalls").hits;

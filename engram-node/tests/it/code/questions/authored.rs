@@ -33,7 +33,7 @@ fn facts(repo: &Repo, space: &str) -> Vec<String> {
 fn the_file_and_the_space_each_get_the_changes_of_the_other() {
     let repo = Repo::new(&FILES);
     let index = |space: &str| {
-        let report = repo.json(&["code", "index", ".", "--space", space, "--no-embeddings"]);
+        let report = repo.json(&["code", "index", ".", "--space", space, "--embedder=none"]);
         rows(&report["warnings"], &[""])
     };
     let lines = || {

@@ -19,7 +19,7 @@ use tokio::runtime::Runtime;
 /// A git repository on `main`, and a database that stays open so that commands start quickly.
 struct Repo {
     tree: PathBuf,
-    database: engram_node::local::Local,
+    database: engram_node::Local,
     runtime: Runtime,
     scratch: tempfile::TempDir,
 }

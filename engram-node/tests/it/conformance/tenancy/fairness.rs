@@ -64,10 +64,10 @@ async fn a_key_outlasts_a_slow_message_and_a_slow_reader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bulk_load_that_sends_nothing_keeps_no_other_from_loading() {
+async fn an_import_that_sends_nothing_keeps_no_other_from_loading() {
     let tenants = Tenants::start(1, &[]).await;
     let secret = tenants.secret(key("app", v1::KeyRole::Write, &[OWN])).await;
-    let target = (tenants.address(0), "/engram.v1.Memories/BulkLoad");
+    let target = (tenants.address(0), "/engram.v1.Memories/Import");
     let idle = wire::grpc(target, Some(&secret), Vec::new(), true).await;
     let _idle = idle.expect("it opens");
 
@@ -77,10 +77,11 @@ async fn a_bulk_load_that_sends_nothing_keeps_no_other_from_loading() {
     };
     let created = tenants.root.create_space(request).await.expect("created");
     let space = tenants.root.space(&created.name);
-    let mut load = space.bulk_load([1; 16]).await.expect("it begins");
+    let mut load = crate::load::held(&space, 1).await.expect("it is held");
     let sent = load.send(vec![memory("a", "text")], Vec::new()).await;
     sent.expect("sent");
-    assert_eq!(load.finish(|_| {}).await.expect("loaded").memories, 1);
+    load.commit(|_| {}).await.expect("loaded");
+    assert!(space.get("a").await.expect("read").is_some());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -14,13 +14,13 @@ mod wire;
 
 use std::path::Path;
 
+use engram_api::tokens::{self, Role};
 use engram_client::{Client, ClientBuilder, types as v1};
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::os;
-use engram_node::seams::Seams;
-use engram_node::security::{Role, tokens};
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 
 use crate::rig::LIMIT;
 

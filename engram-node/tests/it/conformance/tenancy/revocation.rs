@@ -53,7 +53,6 @@ async fn revocation_ends_streams_on_another_node_and_outlasts_cuts_and_restarts(
         ),
         ("/engram.v1.Memories/Pipeline", Vec::new(), true),
         ("/engram.v1.Memories/Import", Vec::new(), true),
-        ("/engram.v1.Memories/BulkLoad", Vec::new(), true),
     ] {
         let open = async || {
             wire::grpc(

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use engram_node::security::{Role, tokens};
+use engram_api::tokens::{self, Role};
 
 use super::{OWN, ROOT_TOKEN, Tenants};
 use crate::cypher::support::Ask as _;

@@ -62,7 +62,7 @@ fn field_type(message: &DescriptorProto, field: &FieldDescriptorProto) -> String
 
 /// The role that the server asks for.
 fn role(service: &str, method: &str) -> String {
-    let role = engram_node::api::auth::required_role(&format!("/engram.v1.{service}/{method}"));
+    let role = engram_api::base::auth::required_role(&format!("/engram.v1.{service}/{method}"));
     role.expect("no method of the API is open")
         .name()
         .to_owned()

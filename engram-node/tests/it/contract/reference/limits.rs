@@ -13,15 +13,22 @@ use crate::contract::{read, workspace};
 const TOPICS: &[(&str, &[&str])] = &[
     (
         "Command line",
-        &["tools/cli/", "tools/demo/", "engram-node/"],
+        &[
+            "tools/cli/",
+            "tools/add/",
+            "tools/bench/",
+            "tools/demo/",
+            "tools/import-export/",
+            "engram-node/",
+        ],
     ),
     ("Backups", &["tools/backup/"]),
     ("MCP server", &["tools/mcp/"]),
     ("Code graph", &["tools/code/"]),
     ("Converting documents", &["tools/documents/"]),
-    ("Cypher", &["cypher/", "/api/query/", "/declared"]),
+    ("Cypher", &["cypher/", "crates/node/query/", "/declared"]),
     ("Columns", &["/indexes/columns/"]),
-    ("Packs", &["crates/pack/", "/unpacked"]),
+    ("Packs", &["crates/node/pack/", "/unpacked"]),
     ("Rust client", &["engram-client/"]),
     ("Embedding", &["embed/", "/embedding", "/reembed"]),
     (
@@ -32,18 +39,19 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("Vector index", &["/index/"]),
     ("Sync", &["sync/"]),
     ("History", &["/history/", "/past/"]),
-    ("Security", &["/security/", "/access/"]),
+    ("Security", &["/security/", "/access/", "/src/tokens.rs"]),
     (
         "Client connections",
         &[
             "/doors/",
+            "/status/message.rs",
             "/src/server/",
             "/local/",
             "/socket/",
-            "crates/bolt/",
+            "crates/node/bolt/",
         ],
     ),
-    ("Requests", &["/api/"]),
+    ("Requests", &["/api/", "/services/"]),
     ("Routing", &["/routing/"]),
     ("Replication", &["/consensus/", "/replica/"]),
     ("Writes with local durability", &["/overlay/"]),
@@ -52,36 +60,54 @@ const TOPICS: &[(&str, &[&str])] = &[
         &["/control/", "/membership/", "/placement/"],
     ),
     ("Network between nodes", &["/transport/"]),
-    ("Storage", &["engram-core/", "crates/types/"]),
+    (
+        "Storage",
+        &["engram-core/", "crates/base/types/", "crates/base/sort/"],
+    ),
     ("Settings and resources of a node", &[""]),
 ];
 
 /// Limits that users meet in files which the contract does not otherwise read.
 const SELECTED: &[(&str, &[&str])] = &[
     (
-        "crates/cypher/src/execute/mod.rs",
+        "crates/node/cypher/src/execute/mod.rs",
         &["RUNNING_OPERATORS_MAX"],
     ),
-    ("crates/cypher/src/csv/scanner.rs", &["CSV_ROW_BYTES_MAX"]),
     (
-        "crates/cypher/src/functions/apoc/similarity.rs",
+        "crates/node/cypher/src/csv/scanner.rs",
+        &["CSV_ROW_BYTES_MAX"],
+    ),
+    (
+        "crates/node/cypher/src/functions/apoc/similarity.rs",
         &["COMPARED_PAIRS_MAX"],
     ),
-    ("crates/encoding/src/streams.rs", &["GZIP_LAYERS_MAX"]),
-    ("crates/encoding/src/zip.rs", &["SPOOLED_ZIP_BYTES_MAX"]),
-    ("crates/cypher/src/fulltext/search.rs", &["FUZZY_TERMS_MAX"]),
-    ("crates/cypher/src/functions/string.rs", &["DELIMITERS_MAX"]),
-    ("crates/cypher/src/limits.rs", &["DEFINITIONS_MAX"]),
+    ("crates/base/encoding/src/streams.rs", &["GZIP_LAYERS_MAX"]),
     (
-        "crates/cypher/src/schema/settings.rs",
+        "crates/base/encoding/src/zip.rs",
+        &["SPOOLED_ZIP_BYTES_MAX"],
+    ),
+    (
+        "crates/node/cypher/src/fulltext/search.rs",
+        &["FUZZY_TERMS_MAX"],
+    ),
+    (
+        "crates/node/cypher/src/functions/string.rs",
+        &["DELIMITERS_MAX"],
+    ),
+    (
+        "crates/node/cypher/src/limits.rs",
+        &["DEFINITIONS_MAX", "ENTITIES_WRITTEN_MAX"],
+    ),
+    (
+        "crates/node/cypher/src/schema/settings.rs",
         &["VECTOR_DIMENSION_MAX"],
     ),
     (
-        "crates/cypher/src/value/mod.rs",
+        "crates/node/cypher/src/value/mod.rs",
         &["VALUE_DEPTH_MAX", "VALUE_BYTES_MAX"],
     ),
     (
-        "crates/cypher/src/value/regexes.rs",
+        "crates/node/cypher/src/value/regexes.rs",
         &["PATTERN_BYTES_MAX", "COMPILED_BYTES_MAX"],
     ),
     ("tools/code/src/index/filed/mod.rs", &["FILE_BYTES_MAX"]),
@@ -119,6 +145,10 @@ const SELECTED: &[(&str, &[&str])] = &[
     (
         "tools/documents/src/notebook.rs",
         &["CELL_OUTPUT_BYTES_MAX"],
+    ),
+    (
+        "tools/documents/src/notes/markdown.rs",
+        &["FRONT_MATTER_BYTES_MAX"],
     ),
     (
         "tools/documents/src/table/mod.rs",

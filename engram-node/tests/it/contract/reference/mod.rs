@@ -102,7 +102,7 @@ fn the_grpc_page_is_current() {
 #[test]
 fn the_openapi_document_is_current() {
     check("openapi.json", |_| Page {
-        text: engram_node::doors::http::openapi().to_owned(),
+        text: engram_server::doors::http::openapi().to_owned(),
         problems: Vec::new(),
     });
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use engram_node::config::StartArgs;
+use engram_cluster::config::StartArgs;
 
 /// All keys; those in a table as `table.key`.
 pub fn keys() -> BTreeSet<String> {

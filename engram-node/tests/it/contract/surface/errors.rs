@@ -5,11 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::source::{SourceFile, quoted_words};
 
 /// The engine's errors get their codes in the server.
-const ENGINE: [&str; 2] = ["engram-core/", "crates/types/"];
+const ENGINE: [&str; 2] = ["engram-core/", "crates/base/types/"];
 /// Bolt only translates codes.
-const BOLT: [&str; 2] = ["crates/bolt/", "crates/server/src/doors/bolt/"];
-const SERVER: [&str; 3] = ["crates/cluster/", "crates/server/", "engram-node/"];
-const COMMANDS: [&str; 2] = ["crates/server/src/commands/", "engram-node/src/cli/"];
+const BOLT: [&str; 2] = ["crates/node/bolt/", "crates/node/server/src/doors/bolt/"];
+const SERVER: [&str; 5] = [
+    "crates/node/cluster/",
+    "crates/node/api/",
+    "crates/node/query/",
+    "crates/node/server/",
+    "engram-node/",
+];
+const COMMANDS: [&str; 2] = ["crates/node/server/src/commands/", "engram-node/src/cli/"];
 /// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
 const FILES_OF_CODES: [&str; 3] = ["/status.rs", "/error.rs", "/failure.rs"];
 const VARIABLE_PREFIXES: [&str; 15] = [
@@ -71,7 +77,7 @@ fn is_code(file: &SourceFile, at: usize, word: &str) -> bool {
 }
 
 impl Reported {
-    /// Reads the verdict around the code at `at`, in the style of `api/base/status.rs`.
+    /// Reads the verdict around the code at `at`, in the style of `api/src/base/status.rs`.
     fn add(&mut self, text: &str, at: usize) {
         let before = &text[text[..at].rfind("fn ").unwrap_or(0)..at];
         let after = text[at..].split("\n}\n").next().unwrap_or_default();

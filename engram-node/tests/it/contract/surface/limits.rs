@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::source::SourceFile;
 
 /// The limits that clients and nodes share.
-pub const SHARED_FILE: &str = "crates/types/src/limits.rs";
+pub const SHARED_FILE: &str = "crates/base/types/src/limits.rs";
 
 /// Constants through which a value may be defined.
 const REFERENCES_MAX: u32 = 8;

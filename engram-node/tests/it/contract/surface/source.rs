@@ -3,29 +3,35 @@
 
 use crate::contract::{files_below, read, workspace};
 
-const CRATES: [&str; 15] = [
-    "crates/types",
+const CRATES: &[&str] = &[
+    "crates/base/types",
+    "crates/base/sort",
     "engram-core",
     "engram-proto",
-    "crates/cluster",
-    "crates/server",
+    "crates/node/cluster",
+    "crates/node/api",
+    "crates/node/query",
+    "crates/node/server",
     "engram-node",
     "engram-client",
-    "crates/seams",
-    "crates/platform",
+    "crates/base/seams",
+    "crates/base/platform",
+    "tools/add",
     "tools/backup",
+    "tools/bench",
     "tools/cli",
     "tools/demo",
-    "crates/embed",
-    "crates/bolt",
-    "crates/pack",
+    "tools/import-export",
+    "crates/node/embed",
+    "crates/node/bolt",
+    "crates/node/pack",
 ];
 
 /// The files of the language that hold its limits. Its keywords elsewhere would pass for error codes.
 const CYPHER_FILES: [&str; 3] = [
-    "crates/cypher/src/fulltext/query.rs",
-    "crates/cypher/src/syntax/mod.rs",
-    "crates/cypher/src/plan/pattern/mod.rs",
+    "crates/node/cypher/src/fulltext/query.rs",
+    "crates/node/cypher/src/syntax/mod.rs",
+    "crates/node/cypher/src/plan/pattern/mod.rs",
 ];
 
 pub struct SourceFile {

@@ -130,7 +130,7 @@ impl Write {
                     from: node.id,
                     to: "hub".into(),
                     relation: "R".into(),
-                    properties: node.values,
+                    properties: node.properties,
                     replace: true,
                     ..Default::default()
                 }];
@@ -151,7 +151,7 @@ impl Write {
                 let request = v1::UpdateRequest {
                     id: node.id,
                     unset_properties: Vec::from_iter(self.value.is_none().then(|| "k".into())),
-                    set_properties: node.values,
+                    set_properties: node.properties,
                     ..Default::default()
                 };
                 Box::pin(space.update(request)).await.map(drop)
@@ -162,7 +162,7 @@ impl Write {
                     text: format!("the text of step {}", self.step),
                     id: node.id,
                     labels: node.labels,
-                    properties: node.values,
+                    properties: node.properties,
                     ..Default::default()
                 }];
                 let request = v1::AddRequest {

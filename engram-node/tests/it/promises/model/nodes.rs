@@ -4,10 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use engram_client::Client;
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksOptions;
-use engram_node::harness::processes::{Fate, LocalCluster};
-use engram_node::harness::wait::until;
-use engram_node::seams::{Seams, os};
+use engram_demo::harness::processes::{Fate, LocalCluster};
+use engram_demo::harness::wait::until;
 
 use super::Checked;
 use super::oracle::Place;
@@ -56,7 +57,7 @@ impl Nodes {
         &self,
         space: &engram_client::SpaceClient,
         seed: u64,
-    ) -> Result<engram_node::local::Local, Box<dyn std::error::Error>> {
+    ) -> Result<engram_node::Local, Box<dyn std::error::Error>> {
         let path = self.scratch(&format!("{seed}.pack"));
         engram_server::commands::pack::write(space, &path, &self.seams, &drop).await?;
         Ok(engram_node::open_pack(path).await?)

@@ -479,12 +479,12 @@ impl Sequence {
     async fn check_messages(&self, nodes: &Nodes, place: Place) -> Checked {
         let space = self.space(nodes, place);
         let listed = space.list_messages(Default::default()).await?.messages;
-        let request = v1::RetrievalRequest {
+        let request = v1::SearchRequest {
             query: "a note".into(),
             limit: 100,
             ..Default::default()
         };
-        let hits = space.retrieve(request).await?.hits;
+        let hits = space.search(request).await?.hits;
         for id in MESSAGES.into_iter().filter(|id| self.is_message(id)) {
             let message = listed.iter().find(|it| it.id == id);
             let is_valid =

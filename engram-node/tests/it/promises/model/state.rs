@@ -69,7 +69,7 @@ impl State {
             state.mentioned.extend(markers_in(&format!("{batch:?}")));
             for memory in batch.memories {
                 if is_schema_id(&memory.id) {
-                    let listed = memory.values[DEFINITIONS_PROPERTY].to_json();
+                    let listed = memory.properties[DEFINITIONS_PROPERTY].to_json();
                     let listed = listed.as_array().into_iter().flatten();
                     let names = listed.filter_map(|it| it["name"].as_str());
                     state.definitions.extend(names.map(String::from));

@@ -1,34 +1,21 @@
-//! `engram backup create`: pulls every partition's chunks, several partitions at once, and writes the
-//! manifest when all are on disk.
+//! `engram backup create`.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
-use engram_client::{Client, types as v1};
+use engram_backup::{Host, Inventory, SpaceEntry, create, follow};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use super::capture::Capture;
 use super::encryption::RecipientArgs;
-use super::inventory::Inventory;
-use super::restoring::is_unfinished;
-use super::source::Source;
-use super::{RepositoryArgs, backup_id, history_note, manifest_json, system, with_credentials};
+use super::report::{add_inventory, history_note, inventory_text, manifest_json};
+use super::{RepositoryArgs, backup_id, with_credentials};
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::{
-    Progress, count_associations, count_memories, counted, rate, thousands,
-};
-use engram_backup::{
-    BackupId, BackupWriter, Brought, Contents, Manifest, Omission, Pull, PullError, Records,
-    Repository, RepositoryError, SpaceEntry, Stored,
-};
-use engram_seams::Seams;
-use engram_types::state::StateKind;
+use crate::terminal::progress::{count_associations, count_memories, counted, rate, thousands};
 
-/// The last backups by name, in which a new one looks for its chunks.
-const EARLIER_BACKUPS_MAX: usize = 16;
+/// A shorter retention would have the follower pull all spaces without a pause.
+const RETENTION_MIN: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, Args)]
 pub struct CreateArgs {
@@ -47,114 +34,69 @@ pub struct CreateArgs {
     pub encryption: RecipientArgs,
     /// Keep running, and append the cluster's changes every few seconds, for `restore --as-of`
     #[arg(long, conflicts_with = "id")]
-    #[doc(hidden)]
     pub follow: bool,
     /// How far back a following backup can be restored; it deletes what is older
     #[arg(long, value_name = "TIME", default_value = "7d", requires = "follow", value_parser = humantime::parse_duration)]
-    #[doc(hidden)]
-    pub retention: std::time::Duration,
+    pub retention: Duration,
+}
+
+impl CreateArgs {
+    fn check_following(&self) -> Result<(), Failure> {
+        if let Some(name) = self.spaces.iter().find(|it| it.contains(['@', ':'])) {
+            let message =
+                format!("--follow takes whole spaces, and {name:?} is a branch or a past state");
+            return Err(Failure::usage(
+                message,
+                "--space with the name of its space",
+            ));
+        }
+        if self.retention < RETENTION_MIN {
+            let message = format!("--retention must be at least {} s", RETENTION_MIN.as_secs());
+            return Err(Failure::usage(message, "--retention 7d"));
+        }
+        Ok(())
+    }
 }
 
 pub async fn run(
     args: &CreateArgs,
     client_args: &ClientArgs,
-    seams: &Seams,
+    host: &Host,
     interrupt: &CancellationToken,
 ) -> Result<Exit, Failure> {
-    let started = seams.clock.wall_millis();
-    let began = seams.clock.monotonic();
-    let id = match &args.id {
-        Some(text) => backup_id(text)?,
-        None => BackupId::of_time(started),
+    let (place, began) = (&args.repository.place, host.seams.clock.monotonic());
+    let id = args.id.as_deref().map(backup_id).transpose()?;
+    let options = create::Options {
+        spaces: args.spaces.clone(),
+        parallel: args.parallel.into(),
+        recipients: args.encryption.read()?,
     };
-    let recipients = args.encryption.read()?;
-    let is_encrypted = !recipients.is_empty();
-    let repository = args
-        .repository
-        .place
-        .open_or_create_until(seams, interrupt)?;
-    let _lock = repository.lock_for_writing()?;
-    if repository.backups()?.contains(&id) {
-        return Err(RepositoryError::BackupExists { id }.into());
-    }
     let client = client_args.connect()?;
-    let status = client.status().await?;
-    let writer = BackupWriter::new(Arc::clone(&repository), recipients, &status.cluster_id);
-    let writer = Arc::new(writer);
-    let earlier = earlier(&*repository, &writer, is_encrypted, client_args)?;
-    let bar = Progress::Shown.bar("back up", Some(0));
-    let shown = bar.clone();
-    let pull = Pull {
-        client,
-        chunks: Arc::clone(&writer) as _,
-        seams: seams.clone(),
-        progress: Box::new(move |records| match records {
-            Records::Came(count) => shown.inc(count),
-            Records::Void(count) => shown.dec(count),
-        }),
-    };
-    let capture = Capture {
-        pull: &pull,
-        parallel: usize::from(args.parallel),
-        is_whole: args.spaces.is_empty(),
-        earlier: earlier.as_ref().and_then(Stored::manifest),
-    };
-    let (mut names, unfinished) = chosen(&pull.client, &args.spaces).await?;
-    let mut sources = Vec::new();
-    for name in &names {
-        sources.extend(Box::pin(capture.describe(name)).await?);
+    if args.follow {
+        args.check_following()?;
+        let Err(error) = Box::pin(follow::run(
+            place,
+            &options,
+            args.retention,
+            &client,
+            host,
+            interrupt,
+        ))
+        .await;
+        return Err(error.into());
     }
-    bar.set_length(sources.iter().map(|source| source.records).sum());
-    let saving = system::save(&pull.client, &writer, &sources, args.spaces.is_empty());
-    let mut system = Box::pin(saving).await?;
-    let mut pulled = Box::pin(capture.run(&mut sources)).await?;
-    bar.finish_and_clear();
-    // A branch may have been dropped meanwhile.
-    let lines = BTreeSet::from_iter(sources.iter().flat_map(Source::lines).map(|(name, _)| name));
-    system.lines.retain(|name, _| lines.contains(name.as_str()));
-    system
-        .left_out
-        .extend(sources.iter().flat_map(Source::omissions));
-    names.retain(|name| sources.iter().all(|it| it.name() != name));
-    let dropped = |name| format!("{name} was dropped during the backup");
-    let omission = |name| Omission::new(StateKind::SpaceSettings.name(), dropped(name));
-    system.left_out.extend(names.into_iter().map(omission));
-    system.left_out.extend(unfinished);
-    let spaces = sources.into_iter().map(|it| it.into_entry(&mut pulled));
-    let manifest = Manifest {
-        id,
-        cluster: status.cluster_id,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        started_millis: started,
-        finished_millis: seams.clock.wall_millis(),
-        spaces: spaces.collect(),
-    };
-    let contents = Contents::new(manifest, system);
-    writer.finish(&contents).map_err(|error| match error {
-        RepositoryError::TooLarge { .. } => Failure {
-            next: "back up fewer spaces at a time with --space".to_owned(),
-            ..Failure::from(error)
-        },
-        error => Failure::from(error),
-    })?;
-    let time = seams.clock.monotonic() - began;
-    let written = (&contents, writer.brought(), is_encrypted);
-    report(&*repository, written, time, args, client_args)?;
-    Ok(Exit::Ok)
-}
-
-fn report(
-    repository: &dyn Repository,
-    (contents, brought, is_encrypted): (&Contents, Brought, bool),
-    time: std::time::Duration,
-    args: &CreateArgs,
-    client_args: &ClientArgs,
-) -> Result<(), Failure> {
+    let repository = place.open_or_create(&host.seams, interrupt)?;
+    let (contents, brought) =
+        Box::pin(create::run(&repository, id, &options, client, host)).await?;
+    let (time, is_encrypted) = (
+        host.seams.clock.monotonic() - began,
+        !options.recipients.is_empty(),
+    );
     let manifest = &contents.manifest;
-    let mut value = with_credentials(manifest_json(manifest), repository);
+    let mut value = with_credentials(manifest_json(manifest), &*repository);
     let bytes: u64 = contents.chunks().map(|chunk| chunk.bytes).sum();
     let inventory = Inventory::of(manifest.spaces.iter(), &contents.system);
-    inventory.add_to(&mut value);
+    add_inventory(&mut value, &inventory);
     value["encrypted"] = json!(is_encrypted);
     value["bytes"] = json!(bytes);
     value["new_chunks"] = json!(brought.chunks);
@@ -167,10 +109,9 @@ fn report(
             .map(SpaceEntry::memories)
             .sum::<u64>();
         let edges = manifest.spaces.iter().map(SpaceEntry::edges).sum::<u64>();
-        let place = &args.repository.place;
         let (saved, identity) = match is_encrypted {
-            true => (inventory.text("saved and encrypted"), " --identity FILE"),
-            false => (inventory.text("saved"), ""),
+            true => (inventory_text(&inventory, "saved and encrypted"), " --identity FILE"),
+            false => (inventory_text(&inventory, "saved"), ""),
         };
         format!(
             "backup {}: {}{}, {}, {}, {} bytes, {} of them new, in \
@@ -188,76 +129,6 @@ fn report(
             manifest.id,
             manifest.id,
         )
-    })
-}
-
-/// The spaces to back up, in the order of names, and what is left out because its restore is unfinished.
-/// The cluster refuses such a space if it is among `names`.
-async fn chosen(
-    client: &Client,
-    names: &[String],
-) -> Result<(BTreeSet<String>, Vec<Omission>), Failure> {
-    let (mut chosen, mut left_out) = (BTreeSet::from_iter(names.iter().cloned()), Vec::new());
-    for space in client.list_spaces().await? {
-        if names.is_empty() || chosen.contains(&space.name) {
-            left_out.extend(omissions_of(&space));
-            chosen.extend((!is_unfinished(&space)).then_some(space.name));
-        }
-    }
-    Ok((chosen, left_out))
-}
-
-pub fn omissions_of(space: &v1::Space) -> impl Iterator<Item = Omission> {
-    space.restores.iter().map(|it| {
-        let what = match it.scope.as_str() {
-            "" => format!("all of {}", space.name),
-            scope => format!("a part of the scope {scope:?} of {}", space.name),
-        };
-        let reason = format!("{what}, whose restore from {} has not finished", it.origin);
-        Omission::new(StateKind::Memory.name(), reason)
-    })
-}
-
-/// Tells the writer of the encrypted chunks that it can reuse, and returns the last backup in the clear.
-pub fn earlier(
-    repository: &dyn Repository,
-    writer: &BackupWriter,
-    is_encrypted: bool,
-    client_args: &ClientArgs,
-) -> Result<Option<Stored>, Failure> {
-    let mut plain = None;
-    for id in repository.backups()?.iter().rev().take(EARLIER_BACKUPS_MAX) {
-        match Stored::read(repository, id) {
-            Ok(stored) if stored.is_encrypted() && !is_encrypted => {
-                let message = format!(
-                    "backup {id} of this repository is encrypted, and this one would not be"
-                );
-                let next = "--recipient KEY, or another repository";
-                return Err(Failure::new(Exit::Refused, message, next));
-            }
-            Ok(stored) if stored.is_encrypted() => writer.reuse(&stored)?,
-            Ok(stored) => plain = plain.or(Some(stored)),
-            Err(error @ RepositoryError::Store { .. }) => return Err(error.into()),
-            Err(_) => {}
-        }
-    }
-    if is_encrypted && plain.is_some() {
-        let warning = "the repository also holds backups that are not encrypted; engram backup remove deletes them";
-        client_args.output.warn(warning);
-    }
-    Ok(plain)
-}
-
-impl From<PullError> for Failure {
-    fn from(error: PullError) -> Self {
-        match error {
-            PullError::Client(error) => error.into(),
-            PullError::Repository(error) => error.into(),
-            PullError::Unfit(_) => Self::new(
-                Exit::Unavailable,
-                error.to_string(),
-                "engram cluster nodes, to compare versions",
-            ),
-        }
-    }
+    })?;
+    Ok(Exit::Ok)
 }

@@ -1,80 +1,63 @@
-//! `engram restore`: spaces of a backup, created anew with as many partitions as are wanted. Every
-//! chunk is read and checked before anything is changed; each record goes to the partition that owns
-//! its slot now.
+//! `engram restore`.
 
-use std::collections::BTreeMap;
-use std::fmt::Debug;
+use std::path::Path;
 
-use clap::{ArgMatches, Args};
-use engram_client::{BatchReport, Client, Records, SpaceClient, types as v1};
-use futures::stream::{self, LocalBoxStream, StreamExt as _};
+use clap::Args;
+use engram_backup::restore::{self, History, KINDS, Options, Parts, Planned, Report, Restored};
+use engram_backup::{Host, Place, Repository};
+use engram_seams::Seams;
+use engram_types::state::StateKind;
+use engram_types::time;
 use serde_json::{Value, json};
 
-use super::history::{Plan, Rebuild};
-use super::inventory::Inventory;
-use super::restoring::{Restoring, fingerprint, interrupted};
-use super::system::{self, Parts, Selection};
-use super::{
-    RepositoryArgs, checked_chunk, encryption, follow, restore_scope, session, with_credentials,
-};
-use crate::bulk::duplicates;
-use crate::context::{ClientArgs, DatabaseUse};
-use crate::formats::layout::{Settings, UnknownSetting};
+use super::encryption::IdentityArgs;
+use super::report::{add_inventory, inventory_text};
+use super::{RepositoryArgs, backup_id, host, session, with_credentials};
+use crate::context::{ClientArgs, DatabaseUse, Open};
+use crate::options::point::parse_millis;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
-use crate::terminal::progress::{Progress, count_associations, count_memories, rate, thousands};
-use engram_backup::{Backup, Identities, Manifest, Repository, SpaceEntry, SystemEntry};
-use engram_seams::Seams;
-use engram_types::scope::Scope;
-use engram_types::time;
-
-/// Chunks that may be unanswered.
-const CHUNKS_IN_FLIGHT: usize = 4;
-/// Precedes the backup's id in the mark of an unfinished restore.
-const ORIGIN_PREFIX: &str = "backup ";
-/// Refused records that are told one by one.
-const REJECTS_SHOWN: usize = 10;
+use crate::terminal::progress::{count_associations, count_memories, counted, rate, thousands};
+use engram_import_export::bulk::duplicates;
 
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArgs {
     #[command(flatten)]
-    pub repository: RepositoryArgs,
+    repository: RepositoryArgs,
     /// Name of the backup [default: the newest backup or followed moment]
     #[arg(long, value_name = "ID")]
-    pub id: Option<String>,
+    id: Option<String>,
     /// Space to restore; may be repeated [default: all spaces in the backup]
     #[arg(long = "space", value_name = "NAME")]
-    pub spaces: Vec<String>,
+    spaces: Vec<String>,
     /// Restore under this name; requires exactly one --space
     #[arg(long = "as", value_name = "NAME", requires = "spaces")]
-    pub new_name: Option<String>,
+    new_name: Option<String>,
     /// Number of partitions [default: as in the backup]
     #[arg(long)]
-    pub partitions: Option<u32>,
+    partitions: Option<u32>,
     /// Number of replicas of each partition [default: as in the backup; if that has one, as for a new space]
     #[arg(long)]
-    pub replicas: Option<u32>,
+    replicas: Option<u32>,
     /// Check the backup and show what would be restored, without changing anything
     #[arg(long)]
-    pub dry_run: bool,
+    dry_run: bool,
+    #[command(flatten)]
+    identity: IdentityArgs,
+    /// Restore only this, for spaces that exist, and no records; may be repeated
+    #[arg(long, value_name = "KIND", value_parser = KINDS.map(StateKind::name), conflicts_with = "without")]
+    only: Vec<String>,
+    /// Leave this out; may be repeated
+    #[arg(long, value_name = "KIND", value_parser = KINDS.map(StateKind::name))]
+    without: Vec<String>,
+    /// Restore the last consistent moment before this time: 2026-05-01T12:00:00Z, a date, or an age such as "2h ago"
+    #[arg(long, value_name = "TIME", value_parser = parse_as_of, conflicts_with = "id")]
+    as_of: Option<(String, u64)>,
 }
 
-/// What became of one space.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Restored {
-    pub name: String,
-    /// With tags and branches, these count each version that was written.
-    pub memories: u64,
-    pub edges: u64,
-    /// Records that were there already.
-    pub present: u64,
-    pub rejected: u64,
-    pub first_rejects: Vec<String>,
-    /// Expired memories that the cluster removed before their tag or fork was created.
-    pub expired: u64,
-    /// See [`Plan::describe`].
-    pub history: Option<(Value, Vec<String>)>,
-    pub seconds: f64,
+/// It keeps the text too, because an age means another time when the command is repeated.
+fn parse_as_of(text: &str) -> Result<(String, u64), String> {
+    Ok((text.to_owned(), parse_millis(text)?))
 }
 
 impl RestoreArgs {
@@ -84,607 +67,313 @@ impl RestoreArgs {
             false => DatabaseUse::Create,
         }
     }
+
+    fn options(&self, client_args: &ClientArgs) -> Result<Options, Failure> {
+        let (scope, is_of_one) = (client_args.scope(), self.spaces.len() == 1);
+        let wrong = |message| Err(Failure::usage(message, "engram restore --help"));
+        if scope.is_some() && !(is_of_one && self.only.is_empty()) {
+            return wrong("--scope requires exactly one --space, and excludes --only");
+        }
+        if self.new_name.is_some() && !is_of_one {
+            return wrong("--as requires exactly one --space");
+        }
+        let (as_of_text, as_of) = self.as_of.clone().unzip();
+        let place = self.repository.place.to_string();
+        let command = (
+            place,
+            as_of_text,
+            scope,
+            &self.id,
+            &self.spaces,
+            &self.new_name,
+        );
+        Ok(Options {
+            id: self.id.as_deref().map(backup_id).transpose()?,
+            as_of,
+            spaces: self.spaces.clone(),
+            new_name: self.new_name.clone(),
+            scope: client_args.scope.clone(),
+            partitions: self.partitions,
+            replicas: self.replicas,
+            parts: Parts::new(&self.only, &self.without),
+            dry_run: self.dry_run,
+            command: format!("{command:?}"),
+        })
+    }
 }
 
-/// `matches` has the options of [`encryption::identity_arg`] and [`system::part_args`].
-pub async fn restore_parsed(
+pub async fn restore(
     args: &RestoreArgs,
-    (matches, open): (Option<&ArgMatches>, Option<crate::context::Open>),
+    open: Open,
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    let (identities, parts) = (encryption::identities(matches)?, Parts::of(matches));
-    let (place, as_of) = (&args.repository.place, follow::as_of_in(matches));
-    let is_pack = matches!(place, engram_backup::Place::Directory(path) if path.is_file());
-    if is_pack && (as_of.is_some() || client_args.scope().is_some()) {
-        return Err(Failure::usage(
-            "a pack is restored whole, without --as-of and --scope",
-            "engram restore FILE",
-        ));
-    }
-    if client_args.scope().is_some() && (args.spaces.len() != 1 || !parts.has_spaces) {
-        return Err(Failure::usage(
-            "--scope requires exactly one --space, and excludes --only",
-            "engram restore --help",
-        ));
-    }
-    if let (engram_backup::Place::Directory(path), Some(open)) = (place, open)
+    let (place, identities) = (&args.repository.place, args.identity.read()?);
+    let host = host(seams, client_args.output);
+    if let Place::Directory(path) = place
         && path.is_file()
     {
-        return Box::pin(super::restore_pack::run(
-            (args, &parts),
-            (path, open),
-            client_args,
-            seams,
-        ))
-        .await;
+        return Box::pin(restore_pack(args, (path, open), client_args, &host)).await;
     }
+    let options = args.options(client_args)?;
     session::run(place, client_args, seams, async |interrupt| {
-        let repository = place.open_until(seams, interrupt)?;
-        let command = (
-            place.to_string(),
-            follow::as_of_text(matches),
-            client_args.scope(),
-        );
-        let command = fingerprint(&(command, &args.id, &args.spaces, &args.new_name));
-        Box::pin(restore_from(
+        let (repository, client) = (place.open(seams, interrupt)?, client_args.connect()?);
+        let report = Box::pin(restore::run(
             &*repository,
             &identities,
-            (args, &parts, as_of, command),
+            &options,
+            &client,
+            &host,
+        ))
+        .await?;
+        Box::pin(print_report(
+            &report,
+            args.dry_run,
+            &*repository,
             client_args,
-            seams,
         ))
         .await
     })
     .await
 }
 
-async fn restore_from(
-    repository: &dyn Repository,
-    identities: &Identities,
-    (args, parts, as_of, command): (&RestoreArgs, &Parts, Option<u64>, String),
-    client_args: &ClientArgs,
-    seams: &Seams,
-) -> Result<Exit, Failure> {
-    let _lock = repository.lock_for_reading()?;
-    let args = &RestoreArgs {
-        id: match args.dry_run || !parts.has_spaces || args.id.is_some() {
-            true => args.id.clone(),
-            false => backup_chosen_by(&command, client_args).await?,
-        },
-        ..args.clone()
-    };
-    let (backup, current_millis) =
-        follow::open((repository, identities), args, as_of, seams).await?;
-    let (manifest, origin) = (
-        &backup.contents.manifest,
-        Origin {
-            repository,
-            manifest: &backup.contents.manifest,
-            current_millis,
-            command,
-        },
-    );
-    let mut spaces = chosen(args, manifest)?;
-    if let Some(scope) = client_args.scope().and_then(|it| Scope::new(it).ok()) {
-        return Box::pin(restore_one_scope(
-            (&backup, &origin),
-            (spaces[0], &scope),
-            args,
-            client_args,
-            seams,
-        ))
-        .await;
-    }
-    let creations = spaces
-        .iter()
-        .map(|space| creation(args, space))
-        .collect::<Result<Vec<_>, _>>()?;
-    refuse_repeated(&creations)?;
-    let names = spaces.iter().zip(&creations);
-    let selection = Selection {
-        names: names
-            .map(|(old, new)| (old.name.as_str(), new.name.as_str()))
-            .collect(),
-        is_whole: args.spaces.is_empty(),
-    };
-    let mut system = selection.apply(&backup);
-    parts.narrow(&mut system);
-    if !parts.has_spaces {
-        spaces.clear();
-    }
-    check(&backup, &spaces, &system)?;
-    let mut inventory = Inventory::of(spaces.iter().copied(), &system);
-    if args.dry_run {
-        let plans = plans(&backup, &spaces)?;
-        let planned = (&spaces[..], &plans[..], &inventory);
-        return dry_run(&origin, planned, &creations, client_args);
-    }
-    let client = client_args.connect()?;
-    let restoring = origin.restoring(&client, &selection.names, None);
-    let targets = spaces.iter().zip(plans(&backup, &spaces)?).zip(creations);
-    let targets = targets.map(|((space, plan), creation)| Target {
-        space,
-        plan,
-        creation,
-    });
-    let targets = begin(&client, &restoring, targets.collect()).await?;
-    let mut restored = Vec::new();
-    for (at, target) in targets.iter().enumerate() {
-        let name = &target.creation.name;
-        let whole = async {
-            restored.push(Box::pin(target.fill(&client, &backup, seams)).await?);
-            system::restore_lines(&client, &backup, (&system, Some(name)), &mut inventory).await?;
-            // While the last space is unfinished, the same command can still add them.
-            if at + 1 == targets.len() {
-                system::restore_tenancy(&client, &system, &mut inventory).await?;
-            }
-            restoring.finish(name).await
-        };
-        Box::pin(whole).await.map_err(|it| interrupted(it, name))?;
-    }
-    if targets.is_empty() {
-        Box::pin(system::restore_lines(
-            &client,
-            &backup,
-            (&system, None),
-            &mut inventory,
-        ))
-        .await?;
-        Box::pin(system::restore_tenancy(&client, &system, &mut inventory)).await?;
-    }
-    let (warnings, is_broken) = duplicates_of(&client_args.connect()?, &restored).await;
-    let result = (&restored[..], &inventory, &warnings[..]);
-    report(&origin, result, client_args)?;
-    let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
-    Ok(Exit::answer(!refused && !is_broken))
-}
-
-async fn restore_one_scope(
-    (backup, origin): (&Backup<'_>, &Origin<'_>),
-    (space, scope): (&SpaceEntry, &Scope),
+async fn restore_pack(
     args: &RestoreArgs,
+    (path, open): (&Path, Open),
     client_args: &ClientArgs,
-    seams: &Seams,
+    host: &Host,
 ) -> Result<Exit, Failure> {
-    let (space, creation) = (
-        restore_scope::narrow(backup, space, scope)?,
-        creation(args, space)?,
-    );
-    let inventory = Inventory::of([&space].into_iter(), &SystemEntry::default());
-    if args.dry_run {
-        return dry_run(
-            origin,
-            (&[&space], &[None], &inventory),
-            &[creation],
-            client_args,
-        );
+    if args.as_of.is_some() || client_args.scope.is_some() {
+        let message = "a pack is restored whole, without --as-of and --scope";
+        return Err(Failure::usage(message, "engram restore FILE"));
     }
-    let client = client_args.connect()?.without_scope();
-    let restoring = origin.restoring(&client, &space.name, Some(scope.name()));
-    let target = (&client, &restoring, creation);
-    let restored = restore_scope::restore(target, (backup, &space, scope), seams);
-    let restored = [restored.await?];
-    let (warnings, is_broken) =
-        duplicates_of(&client_args.connect()?.without_scope(), &restored).await;
-    report(origin, (&restored, &inventory, &warnings), client_args)?;
-    Ok(Exit::answer(restored[0].rejected == 0 && !is_broken))
-}
-
-/// What a restore reads.
-struct Origin<'a> {
-    repository: &'a dyn Repository,
-    manifest: &'a Manifest,
-    /// Of a followed moment: it has every write that was acknowledged before.
-    current_millis: Option<u64>,
-    /// The fingerprint of the command line.
-    command: String,
-}
-
-impl Origin<'_> {
-    /// `names` are those of the spaces in the backup and in the cluster.
-    fn restoring(&self, client: &Client, names: &impl Debug, scope: Option<&str>) -> Restoring {
-        let Manifest {
-            id,
-            cluster,
-            started_millis,
-            ..
-        } = self.manifest;
-        let source = (id.as_str(), cluster, started_millis, names);
-        Restoring::new(client, format!("{ORIGIN_PREFIX}{id}"), &source)
-            .by_command(self.command.clone(), scope)
-    }
-
-    fn name(&self) -> String {
-        let until = self
-            .current_millis
-            .map(|it| format!(", with all writes before {}", time::format(it as i64)));
-        format!("backup {}{}", self.manifest.id, until.unwrap_or_default())
-    }
-
-    fn add_to(&self, mut value: Value) -> Value {
-        if let Some(millis) = self.current_millis {
-            value["current_millis"] = json!(millis);
-        }
-        with_credentials(value, self.repository)
-    }
-}
-
-/// As [`duplicates::warnings`], for all spaces.
-pub(super) async fn duplicates_of(client: &Client, restored: &[Restored]) -> (Vec<String>, bool) {
-    let (mut all, mut is_any_broken) = (Vec::new(), false);
-    for Restored { name, .. } in restored {
-        let (warnings, is_broken) = duplicates::warnings(&client.space(name)).await;
-        all.extend(warnings.iter().map(|it| format!("space {name}: {it}")));
-        is_any_broken |= is_broken;
-    }
-    (all, is_any_broken)
-}
-
-/// The backup that an interrupted run of the same command chose, which may no longer be the newest.
-async fn backup_chosen_by(
-    command: &str,
-    client_args: &ClientArgs,
-) -> Result<Option<String>, Failure> {
-    let spaces = client_args.connect()?.list_spaces().await?;
-    let mut restores = spaces.iter().flat_map(|it| &it.restores);
-    let found = restores.find(|it| it.command == command);
-    Ok(found.and_then(|it| Some(it.origin.strip_prefix(ORIGIN_PREFIX)?.to_owned())))
-}
-
-/// One space of a restore.
-struct Target<'a> {
-    space: &'a SpaceEntry,
-    plan: Option<Plan<'a>>,
-    creation: v1::CreateSpaceRequest,
-}
-
-impl Target<'_> {
-    async fn fill(
-        &self,
-        client: &Client,
-        backup: &Backup<'_>,
-        seams: &Seams,
-    ) -> Result<Restored, Failure> {
-        let name = &self.creation.name;
-        system::keep_ids(client, name, (backup, &self.space.name)).await?;
-        match &self.plan {
-            None => fill(client, backup, self.space, name, seams).await,
-            Some(plan) => {
-                Rebuild::begin(client, plan, name)
-                    .await?
-                    .run(backup, seams)
-                    .await
-            }
-        }
-    }
-}
-
-/// Creates all spaces, or continues in them. Returns those that an earlier run has not finished.
-async fn begin<'a>(
-    client: &Client,
-    restoring: &Restoring,
-    targets: Vec<Target<'a>>,
-) -> Result<Vec<Target<'a>>, Failure> {
-    let there = client.list_spaces().await?;
-    let there = BTreeMap::from_iter(there.iter().map(|it| (&it.name, it)));
-    let is_unfinished = |it: &Target<'_>| {
-        let space = there.get(&it.creation.name);
-        space.map(|it| restoring.continues_in(it)).transpose()
-    };
-    let found = (targets.iter().map(is_unfinished)).collect::<Result<Vec<_>, _>>()?;
-    // The last space is created last and finished last. So if it is unfinished, this restore has made the others.
-    if found.last() != Some(&Some(true))
-        && let Some(at) = found.iter().position(|it| *it == Some(false))
-    {
-        return Err(exists(&targets[at].space.name, &targets[at].creation.name));
-    }
-    let mut begun = Vec::new();
-    for (target, found) in targets
-        .into_iter()
-        .zip(found)
-        .filter(|it| it.1 != Some(false))
-    {
-        let beginning = restoring.begin(target.creation.clone(), found.is_some());
-        beginning.await.map_err(|mut failure| {
-            failure.message = format!("space {}: {}", target.creation.name, failure.message);
-            match begun.first() {
-                Some(Target { creation, .. }) => interrupted(failure, &creation.name),
-                None => failure,
-            }
-        })?;
-        begun.push(target);
-    }
-    Ok(begun)
-}
-
-fn exists(saved: &str, name: &str) -> Failure {
-    let message = format!("space {name:?} already exists; nothing was restored");
-    let next = format!("--space {saved} --as NEW-NAME, or engram space drop {name} --yes");
-    Failure::new(Exit::Refused, message, next)
-}
-
-/// For each space; `None` if it has neither tags nor branches.
-fn plans<'a>(
-    backup: &Backup<'_>,
-    spaces: &[&'a SpaceEntry],
-) -> Result<Vec<Option<Plan<'a>>>, Failure> {
-    let plans = spaces.iter().map(|&space| {
-        let plan = || Plan::new(backup, space);
-        space.has_tags_or_branches().then(plan).transpose()
-    });
-    plans.collect()
-}
-
-fn chosen<'a>(args: &RestoreArgs, manifest: &'a Manifest) -> Result<Vec<&'a SpaceEntry>, Failure> {
-    if args.new_name.is_some() && args.spaces.len() != 1 {
-        let message = "--as requires exactly one --space";
-        return Err(Failure::usage(message, "engram restore --help"));
-    }
-    if args.spaces.is_empty() {
-        return Ok(manifest.spaces.iter().collect());
-    }
-    let find = |name: &String| {
-        manifest.space(name).ok_or_else(|| {
-            let message = format!("backup {} has no space {name:?}", manifest.id);
-            Failure::new(Exit::Refused, message, "engram backup list PLACE -o json")
-        })
-    };
-    args.spaces.iter().map(find).collect()
-}
-
-/// The space as it is to be created.
-fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceRequest, Failure> {
-    let unknown = |UnknownSetting(what, name)| {
-        let message = format!(
-            "space {}: this version does not support the {what} {name:?}",
-            space.name
-        );
-        Failure::new(Exit::Refused, message, "upgrade engram")
-    };
-    // The backup of one branch or tag has the name of that revision.
-    let name = (args.new_name.clone()).unwrap_or_else(|| space.name.replace(['@', ':', '+'], "-"));
-    let saved = Settings::of_backup(space).request(&name).map_err(unknown)?;
-    Ok(v1::CreateSpaceRequest {
-        partitions: args.partitions.unwrap_or(saved.partitions),
-        replicas: args.replicas.unwrap_or(saved.replicas),
-        history_millis: space.history_millis,
-        ..saved
-    })
-}
-
-/// Reads every chunk: what is damaged is found before anything is changed.
-fn check(backup: &Backup<'_>, spaces: &[&SpaceEntry], system: &SystemEntry) -> Result<(), Failure> {
-    let total = spaces
-        .iter()
-        .map(|space| space.all_chunks().count() as u64)
-        .sum();
-    let bar = Progress::Shown.bar("check", Some(total));
-    for chunk in spaces.iter().flat_map(|space| space.all_chunks()) {
-        if let Err(error) = checked_chunk(backup, chunk) {
-            let error = error.unless_unreachable()?;
-            let message = format!(
-                "chunk {}: {error}; nothing was restored",
-                backup.file_of(chunk.hash)
-            );
-            let next = "engram backup verify PLACE, or choose another --id";
-            return Err(Failure::new(Exit::Refused, message, next));
-        }
-        bar.inc(1);
-    }
-    for page in system.chunks() {
-        backup.chunk(page.hash)?;
-    }
-    bar.finish_and_clear();
-    Ok(())
-}
-
-fn refuse_repeated(creations: &[v1::CreateSpaceRequest]) -> Result<(), Failure> {
-    let mut names = std::collections::BTreeSet::new();
-    match creations.iter().find(|it| !names.insert(&it.name)) {
-        None => Ok(()),
-        Some(creation) => {
-            let message = format!("two spaces would be restored as {:?}", creation.name);
-            let next = "restore each with --space NAME --as NEW-NAME";
-            Err(Failure::new(Exit::Refused, message, next))
-        }
-    }
-}
-
-async fn fill(
-    client: &Client,
-    backup: &Backup<'_>,
-    space: &SpaceEntry,
-    name: &str,
-    seams: &Seams,
-) -> Result<Restored, Failure> {
-    let began = seams.clock.monotonic();
-    let total = space.memories() + space.edges();
-    let bar = Progress::Shown.bar("restore", Some(total));
-    let mut restored = Restored::of(name);
-    let chunks = space
-        .chunks()
-        .map(|it| Ok(Records::Chunk(backup.chunk(it.hash)?.into())));
-    let (target, chunks) = (client.space(name), stream::iter(chunks).boxed_local());
-    restored
-        .load(&target, chunks, &bar, &Failure::of_steps)
-        .await?;
-    bar.finish_and_clear();
-    restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
-    restored.check_answered(total)?;
-    Ok(restored)
-}
-
-impl Restored {
-    pub fn of(name: &str) -> Self {
-        Self {
-            name: name.to_owned(),
-            ..Self::default()
-        }
-    }
-
-    pub fn answered(&self) -> u64 {
-        self.memories + self.edges + self.present + self.rejected
-    }
-
-    pub fn check_answered(&self, total: u64) -> Result<(), Failure> {
-        let answered = self.answered();
-        if answered != total {
-            let message = format!("the cluster acknowledged only {answered} of {total} records");
-            return Err(Failure::new(Exit::Unavailable, message, ""));
-        }
-        Ok(())
-    }
-
-    /// Sends the chunks of a backup or a pack, and counts what became of their records.
-    pub async fn load(
-        &mut self,
-        target: &SpaceClient,
-        chunks: LocalBoxStream<'_, Result<Records, Failure>>,
-        bar: &indicatif::ProgressBar,
-        failed: &dyn Fn(engram_client::Error) -> Failure,
-    ) -> Result<(), Failure> {
-        let count = |report: BatchReport| {
-            let rejected = report.rejected.len() as u64;
-            bar.inc(report.memories + report.edges + report.present + rejected);
-            self.memories += report.memories;
-            self.edges += report.edges;
-            self.present += report.present;
-            self.rejected += rejected;
-            let room = REJECTS_SHOWN.saturating_sub(self.first_rejects.len());
-            let shown = report.rejected.iter().take(room);
-            self.first_rejects
-                .extend(shown.map(|reject| format!("{}: {}", reject.code, reject.reason)));
-            Ok(())
-        };
-        let mut importer = target.importer().in_flight(CHUNKS_IN_FLIGHT);
-        importer.load(chunks, count, failed).await
-    }
-
-    pub fn lines(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        let time = std::time::Duration::from_secs_f64(self.seconds);
-        lines.push(format!(
-            "{}: {} and {} in {:.1} s ({})",
-            self.name,
-            count_memories(self.memories),
-            count_associations(self.edges),
-            self.seconds,
-            rate(self.memories + self.edges, time),
+    if args.id.is_some() || !args.only.is_empty() {
+        let message = "a pack holds one state of one space, and nothing else";
+        return Err(Failure::usage(
+            message,
+            "the same command without --id and --only",
         ));
-        if self.history.is_some() {
-            lines.push("  these count each version that a tag or branch has".to_owned());
-        }
-        let history = self.history.iter().flat_map(|(_, lines)| lines);
-        lines.extend(history.map(|line| format!("  {line}")));
-        if self.expired > 0 {
-            let expired = thousands(self.expired);
-            lines.push(format!(
-                "  {expired} memories that have expired since are MISSING from tags or forks"
-            ));
-        }
-        if self.present > 0 {
-            let present = thousands(self.present);
-            lines.push(format!("  {present} already existed and were kept"));
-        }
-        if self.rejected > 0 {
-            lines.push(format!("  {} were REFUSED:", thousands(self.rejected)));
-            lines.extend(self.first_rejects.iter().map(|why| format!("  {why}")));
-        }
-        lines
     }
-
-    pub fn json(&self) -> Value {
-        let mut value = json!({
-            "space": self.name,
-            "memories": self.memories,
-            "edges": self.edges,
-            "present": self.present,
-            "rejected": self.rejected,
-            "first_rejects": self.first_rejects,
-            "seconds": self.seconds,
-        });
-        if let Some((history, _)) = &self.history {
-            value["history"] = history.clone();
-            value["history"]["expired"] = json!(self.expired);
-        }
-        value
+    let (options, client) = (args.options(client_args)?, client_args.connect()?);
+    let database = open(path.to_owned(), DatabaseUse::Pack, client_args.deadline).await?;
+    let ended = match database
+        .client_builder()
+        .deadline(client_args.deadline)
+        .build()
+    {
+        Ok(pack) => Box::pin(restore::from_pack((path, &pack), &options, &client, host)).await,
+        Err(error) => Err(error.into()),
+    };
+    database.close().await;
+    let (
+        Planned {
+            creation,
+            memories,
+            edges,
+            ..
+        },
+        restored,
+    ) = ended?;
+    if let Some(restored) = restored {
+        return print_restored(&[restored], json!({}), |lines| lines, client_args).await;
     }
+    let name = creation.name;
+    let value =
+        json!({ "would_restore": [{ "space": name, "memories": memories, "edges": edges }] });
+    let (memories, edges) = (count_memories(memories), count_associations(edges));
+    let text =
+        || format!("the records of the pack are intact; {name} would get {memories} and {edges}");
+    client_args.output.print(&value, text).map(|()| Exit::Ok)
 }
 
-fn dry_run(
-    origin: &Origin<'_>,
-    (spaces, plans, inventory): (&[&SpaceEntry], &[Option<Plan<'_>>], &Inventory),
-    creations: &[v1::CreateSpaceRequest],
+async fn print_report(
+    report: &Report,
+    is_dry_run: bool,
+    repository: &dyn Repository,
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
-    let pairs = || spaces.iter().zip(creations);
-    let mut notes = String::new();
-    let planned = pairs().zip(plans).map(|((space, creation), plan)| {
-        let mut value = json!({
-            "space": creation.name,
-            "memories": space.memories(),
-            "edges": space.edges(),
-            "partitions": creation.partitions,
-            "replicas": Some(creation.replicas).filter(|it| *it > 0),
-        });
-        if let Some((history, lines)) = plan.as_ref().map(|it| it.describe(&creation.name)) {
-            value["history"] = history;
-            notes += &format!("\n\n{}:\n  {}", creation.name, lines.join("\n  "));
-        }
-        value
-    });
-    let value =
-        json!({ "id": origin.manifest.id.as_str(), "would_restore": planned.collect::<Vec<_>>() });
-    let mut value = origin.add_to(value);
-    inventory.add_to(&mut value);
+    let mut value = with_credentials(json!({ "id": report.id.as_str() }), repository);
+    let mut origin = format!("backup {}", report.id);
+    if let Some(millis) = report.current_millis {
+        value["current_millis"] = json!(millis);
+        origin += &format!(", with all writes before {}", time::format(millis as i64));
+    }
+    add_inventory(&mut value, &report.inventory);
+    if !is_dry_run {
+        let restored = inventory_text(&report.inventory, "restored");
+        let framed = |lines| [vec![format!("from {origin}")], lines, vec![restored]].concat();
+        return print_restored(&report.restored, value, framed, client_args).await;
+    }
+    value["would_restore"] = report.planned.iter().map(planned_json).collect();
     client_args.output.print(&value, || {
-        let rows = pairs().map(|(space, creation)| {
-            vec![
-                creation.name.clone(),
-                thousands(space.memories()),
-                thousands(space.edges()),
-                creation.partitions.to_string(),
-                match creation.replicas {
-                    0 => "default".to_owned(),
-                    replicas => replicas.to_string(),
-                },
-            ]
-        });
-        let headings = [
-            "SPACE",
-            ">MEMORIES",
-            ">ASSOCIATIONS",
-            ">PARTITIONS",
-            ">REPLICAS",
-        ];
-        format!(
-            "{} is intact; it would restore:\n\n{}{notes}\n\n{}",
-            origin.name(),
-            table(&headings, rows),
-            inventory.text("in all")
-        )
+        let (planned, all) = (
+            planned_text(&report.planned),
+            inventory_text(&report.inventory, "in all"),
+        );
+        format!("{origin} is intact; it would restore:\n\n{planned}\n\n{all}")
     })?;
     Ok(Exit::Ok)
 }
 
-fn report(
-    origin: &Origin<'_>,
-    (restored, inventory, warnings): (&[Restored], &Inventory, &[String]),
+/// Also warns of broken constraints. `value` and `framed` add what is to be said of the source.
+async fn print_restored(
+    restored: &[Restored],
+    mut value: Value,
+    framed: impl FnOnce(Vec<String>) -> Vec<String>,
     client_args: &ClientArgs,
-) -> Result<(), Failure> {
-    let value = json!({
-        "id": origin.manifest.id.as_str(),
-        "restored": restored.iter().map(Restored::json).collect::<Vec<_>>(),
-        "warnings": warnings,
-    });
+) -> Result<Exit, Failure> {
+    // The client of the restore no longer reaches the finished spaces.
+    let client = client_args.connect()?.without_scope();
+    let (mut warnings, mut is_whole) = (Vec::new(), true);
+    for it in restored {
+        let (found, is_broken) = duplicates::warnings(&client.space(&it.name)).await;
+        warnings.extend(found.iter().map(|why| format!("space {}: {why}", it.name)));
+        is_whole &= !is_broken && it.rejected + it.expired == 0;
+    }
     warnings.iter().for_each(|it| client_args.output.warn(it));
-    let mut value = origin.add_to(value);
-    inventory.add_to(&mut value);
-    client_args.output.print(&value, || {
-        let mut lines = vec![format!("from {}", origin.name())];
-        lines.extend(restored.iter().flat_map(Restored::lines));
-        lines.push(inventory.text("restored"));
-        lines.join("\n")
+    value["restored"] = restored.iter().map(restored_json).collect();
+    value["warnings"] = json!(warnings);
+    let text = || framed(restored.iter().flat_map(lines).collect()).join("\n");
+    client_args.output.print(&value, text)?;
+    Ok(Exit::answer(is_whole))
+}
+
+fn planned_json(planned: &Planned) -> Value {
+    let creation = &planned.creation;
+    let mut value = json!({
+        "space": creation.name,
+        "memories": planned.memories,
+        "edges": planned.edges,
+        "partitions": creation.partitions,
+        "replicas": Some(creation.replicas).filter(|it| *it > 0),
+    });
+    if let Some(history) = &planned.history {
+        value["history"] = history_json(history);
+    }
+    value
+}
+
+fn planned_text(planned: &[Planned]) -> String {
+    let rows = planned.iter().map(|it| {
+        vec![
+            it.creation.name.clone(),
+            thousands(it.memories),
+            thousands(it.edges),
+            it.creation.partitions.to_string(),
+            match it.creation.replicas {
+                0 => "default".to_owned(),
+                replicas => replicas.to_string(),
+            },
+        ]
+    });
+    let headings = [
+        "SPACE",
+        ">MEMORIES",
+        ">ASSOCIATIONS",
+        ">PARTITIONS",
+        ">REPLICAS",
+    ];
+    let notes = planned.iter().filter_map(|it| {
+        let lines = history_lines(it.history.as_ref()?);
+        Some(format!(
+            "\n\n{}:\n  {}",
+            it.creation.name,
+            lines.join("\n  ")
+        ))
+    });
+    table(&headings, rows) + &String::from_iter(notes)
+}
+
+fn lines(restored: &Restored) -> Vec<String> {
+    let mut lines = Vec::new();
+    let time = std::time::Duration::from_secs_f64(restored.seconds);
+    lines.push(format!(
+        "{}: {} and {} in {:.1} s ({})",
+        restored.name,
+        count_memories(restored.memories),
+        count_associations(restored.edges),
+        restored.seconds,
+        rate(restored.memories + restored.edges, time),
+    ));
+    if restored.history.is_some() {
+        lines.push("  these count each version that a tag or branch has".to_owned());
+    }
+    let history = restored.history.iter().flat_map(history_lines);
+    lines.extend(history.map(|line| format!("  {line}")));
+    if restored.expired > 0 {
+        let expired = thousands(restored.expired);
+        lines.push(format!(
+            "  {expired} memories that have expired since are MISSING from tags or forks"
+        ));
+    }
+    if restored.present > 0 {
+        let present = thousands(restored.present);
+        lines.push(format!("  {present} already existed and were kept"));
+    }
+    if restored.rejected > 0 {
+        lines.push(format!("  {} were REFUSED:", thousands(restored.rejected)));
+        lines.extend(restored.first_rejects.iter().map(|why| format!("  {why}")));
+    }
+    lines
+}
+
+fn restored_json(restored: &Restored) -> Value {
+    let mut value = json!({
+        "space": restored.name,
+        "memories": restored.memories,
+        "edges": restored.edges,
+        "present": restored.present,
+        "rejected": restored.rejected,
+        "first_rejects": restored.first_rejects,
+        "seconds": restored.seconds,
+    });
+    if let Some(history) = &restored.history {
+        value["history"] = history_json(history);
+        value["history"]["expired"] = json!(restored.expired);
+    }
+    value
+}
+
+fn history_json(history: &History) -> Value {
+    let mut not_kept = vec!["changes", "writers"];
+    if history.branches.is_empty() || !history.restarted.is_empty() {
+        not_kept.push("merges");
+    }
+    let unmergeable = history.unmergeable.iter().map(|(branch, associations, base)| {
+        json!({ "branch": branch, "associations": associations, "base": base })
+    });
+    json!({
+        "tags": history.tags,
+        "branches": history.branches,
+        "not_kept": not_kept,
+        "unmergeable": Value::from_iter(unmergeable),
     })
+}
+
+fn history_lines(history: &History) -> Vec<String> {
+    let tags = counted(history.tags.len() as u64, "tag", "tags");
+    let branches = counted(history.branches.len() as u64, "branch", "branches");
+    let mut lines = vec![
+        format!("with {tags} and {branches}"),
+        "not kept: the changes between these states, and their writers".to_owned(),
+    ];
+    if !history.restarted.is_empty() {
+        lines.push(format!(
+            "the next merge of {} starts at the fork again; check it with --dry-run",
+            history.restarted.join(", ")
+        ));
+    }
+    for (branch, associations, base) in &history.unmergeable {
+        let advice = match base {
+            Some(base) => format!(
+                "its parent is now {base}, its fork point; see its changes with: engram diff {base} {branch}"
+            ),
+            None => "DO NOT MERGE IT".to_owned(),
+        };
+        lines.push(format!(
+            "{branch}: a merge with its parent would miscount {} associations that both changed; {advice}",
+            thousands(*associations)
+        ));
+    }
+    lines
 }

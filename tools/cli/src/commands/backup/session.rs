@@ -74,7 +74,7 @@ fn show_warnings(output: Output) {
     // A program that embeds the command line may have a subscriber of its own.
     drop(match output {
         Output::Json => only(Level::ERROR).with(lines().json()).try_init(),
-        Output::Table | Output::Dot => {
+        Output::Table | Output::Dot | Output::Csv => {
             let plain = lines().without_time().with_target(false).with_ansi(false);
             only(Level::INFO).with(plain).try_init()
         }

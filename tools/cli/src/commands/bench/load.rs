@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use engram_bench::data::Dataset;
 use engram_client::{BatchReport, Client, Records, SpaceClient, batches, types as v1};
 use engram_seams::Seams;
 use engram_types::limits::WINDOW_SLOTS_MAX;
 use futures::stream;
 
-use super::data::Dataset;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::Progress;
 

@@ -1,39 +1,32 @@
 //! `engram bench`: a load generator with percentiles.
 //!
 //! It works only in a space that it has created under a random name, and drops that space however
-//! the run ends. Its memory depends on the number of clients, not on the data or the duration.
+//! the run ends.
 
-mod data;
-mod drive;
-mod limits;
 mod load;
-mod mix;
 mod report;
-mod schedule;
-mod tally;
-mod workload;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
+use engram_bench::data::{Dataset, SEARCHABLE_BYTES, Shape};
+use engram_bench::drive::Driver;
+use engram_bench::limits::{
+    BENCH_ASSOCIATIONS_MAX, BENCH_CLIENTS_MAX, BENCH_CONNECTIONS_MAX, BENCH_CONTENT_BYTES_MAX,
+    BENCH_MEMORIES_MAX, BENCH_RATE_MAX,
+};
+use engram_bench::mix::{Mix, Operation};
+use engram_bench::schedule::Schedule;
+use engram_bench::workload::Workload;
 use engram_client::{Client, ErrorKind, Outcome, SpaceClient, types as v1};
 use engram_seams::{Seams, signals};
 use engram_types::limits::{
     DIMENSION_MAX, HOPS_MAX, PARTITIONS_MAX, REPLICAS_MAX, SPACE_NAME_BYTES_MAX,
 };
 
-use self::data::{Dataset, SEARCHABLE_BYTES, Shape};
-use self::drive::Driver;
-use self::limits::{
-    BENCH_ASSOCIATIONS_MAX, BENCH_CLIENTS_MAX, BENCH_CONNECTIONS_MAX, BENCH_CONTENT_BYTES_MAX,
-    BENCH_MEMORIES_MAX, BENCH_RATE_MAX,
-};
-use self::mix::{Mix, Operation};
 use self::report::Report;
-use self::schedule::Schedule;
-use self::workload::Workload;
-use super::space::QuantizationArg;
+use super::reindex::QuantizationArg;
 use crate::context::{ClientArgs, parse_duration};
 use crate::options::reads::consistency;
 use crate::terminal::failure::{Exit, Failure};
@@ -74,9 +67,9 @@ pub struct BenchArgs {
     /// Number of replicas of each partition [default: 3, or 1 on fewer than 3 nodes]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(REPLICAS_MAX)))]
     replicas: Option<u32>,
-    /// Vector quantization used by the index; `none` stands for the codes of a new space
-    #[arg(long, value_enum, default_value_t)]
-    quantization: QuantizationArg,
+    /// What the index holds of each embedding [default: that of a new space]
+    #[arg(long, value_enum)]
+    quantization: Option<QuantizationArg>,
     /// Seed of the data and of the sequence of operations
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
@@ -174,7 +167,7 @@ impl BenchArgs {
             dimension: self.dimension,
             partitions: self.partitions,
             replicas: self.replicas.unwrap_or(0),
-            quantization: v1::Quantization::from(self.quantization).into(),
+            quantization: self.quantization.map_or(0, QuantizationArg::in_request),
             keywords: self.mix.has(Operation::Search),
             ..Default::default()
         }
@@ -274,6 +267,9 @@ async fn measure<'a>(
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Report<'a>, Failure> {
+    if let Some(quantization) = args.quantization {
+        quantization.apply_to_new(client, &space).await?;
+    }
     let driver = Driver {
         workload: Arc::new(args.workload()),
         connections: connect(args, client_args, &space.name)?,

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use engram_bench::drive::Measurement;
+use engram_bench::tally::Tally;
 use engram_client::types as v1;
 use serde_json::{Map, Value, json};
 
 use super::BenchArgs;
-use super::drive::Measurement;
-use super::tally::Tally;
 use crate::terminal::failure::Exit;
 use crate::terminal::output::{brief, space_json, table};
 use crate::terminal::progress::{counted, thousands};

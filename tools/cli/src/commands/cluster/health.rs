@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::context::{ClientArgs, parse_duration};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{table, unfinished_restores};
+use crate::terminal::output::{json_with, table, unfinished_restores};
 use crate::terminal::progress::Progress;
 use crate::terminal::text::escape;
 use engram_seams::Seams;
@@ -191,16 +191,9 @@ pub async fn probe(
         space: space.unwrap_or_default().to_owned(),
     };
     let probes = client.probe(request).await?.partitions;
-    let list = probes.iter().map(|it| {
-        json!({
-            "partition": it.partition,
-            "space": it.space,
-            "ok": it.error.is_empty(),
-            "error": it.error,
-            "write_micros": it.write_micros,
-            "read_micros": it.read_micros,
-        })
-    });
+    let list = probes
+        .iter()
+        .map(|it| json_with(it, json!({ "ok": it.error.is_empty() })));
     let well = probes.iter().all(|it| it.error.is_empty());
     let value = json!({ "ok": well, "partitions": list.collect::<Vec<_>>() });
     client_args.output.print(&value, || probe_table(&probes))?;

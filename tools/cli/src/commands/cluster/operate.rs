@@ -11,7 +11,7 @@ use super::watch::{Wait, WaitArgs, Waited, Work};
 use super::{MoveArgs, NodeArgs};
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::table;
+use crate::terminal::output::{json_with, table};
 use crate::terminal::progress::counted;
 use engram_seams::Seams;
 use engram_seams::signals;
@@ -95,14 +95,7 @@ impl Operator<'_> {
         let interrupt = signals()?;
         let answer = self.client.set_node_state(request).await?;
         if !answer.done {
-            let value = json!({
-                "node": node,
-                "done": false,
-                "dry_run": args.dry_run,
-                "blocked": answer.blocked.iter().map(blocked_json).collect::<Vec<_>>(),
-                "moves": answer.moves.iter().map(planned_json).collect::<Vec<_>>(),
-                "primaries": answer.primaries,
-            });
+            let value = json_with(&answer, json!({ "node": node, "dry_run": args.dry_run }));
             self.args
                 .output
                 .print(&value, || state_plan_text(node, command, &answer))?;
@@ -159,14 +152,8 @@ impl Operator<'_> {
             .await?;
         let nothing = answer.moves.is_empty() && answer.transfers.is_empty();
         if dry_run || nothing {
-            let transfers = answer.transfers.iter().map(|it| {
-                json!({ "group": it.group, "partitions": names_json(&it.partitions), "to": it.to })
-            });
-            let value = json!({
-                "dry_run": dry_run,
-                "moves": answer.moves.iter().map(planned_json).collect::<Vec<_>>(),
-                "transfers": transfers.collect::<Vec<_>>(),
-            });
+            let value =
+                json!({ "dry_run": dry_run, "moves": answer.moves, "transfers": answer.transfers });
             self.args.output.print(&value, || rebalance_text(&answer))?;
             return Ok(Exit::Ok);
         }
@@ -206,7 +193,7 @@ impl Operator<'_> {
         let answer = self.client.move_replica(request).await?;
         let planned = answer.planned.unwrap_or_default();
         if args.dry_run {
-            let value = json!({ "dry_run": true, "moves": [planned_json(&planned)] });
+            let value = json!({ "dry_run": true, "moves": [planned] });
             self.args.output.print(&value, || planned_line(&planned))?;
             return Ok(Exit::Ok);
         }
@@ -292,12 +279,7 @@ impl Operator<'_> {
         let interrupt = signals()?;
         let answer = self.client.alter_space(request).await?;
         if dry_run || !answer.blocked.is_empty() {
-            let value = json!({
-                "done": false,
-                "dry_run": dry_run,
-                "blocked": answer.blocked.iter().map(blocked_json).collect::<Vec<_>>(),
-                "moves": answer.moves.iter().map(planned_json).collect::<Vec<_>>(),
-            });
+            let value = json!({ "done": false, "dry_run": dry_run, "blocked": answer.blocked, "moves": answer.moves });
             self.args.output.print(&value, || {
                 let mut lines = blocked_lines(&answer.blocked);
                 lines.extend(answer.moves.iter().map(planned_line));
@@ -463,13 +445,6 @@ fn exit_of_plan(is_possible: bool, dry_run: bool) -> Exit {
     }
 }
 
-fn names_json(names: &[v1::PartitionName]) -> Value {
-    let names = names.iter();
-    names
-        .map(|it| json!({ "partition": it.partition, "space": it.space }))
-        .collect()
-}
-
 fn names_text(names: &[v1::PartitionName]) -> String {
     let names = names.iter();
     let names: Vec<String> = names
@@ -489,39 +464,11 @@ fn ids(nodes: &[u64]) -> String {
     }
 }
 
-fn blocked_json(blocked: &v1::Blocked) -> Value {
-    json!({
-        "group": blocked.group,
-        "partitions": names_json(&blocked.partitions),
-        "reason": blocked.reason,
-    })
-}
-
-fn planned_json(planned: &v1::PlannedMove) -> Value {
-    json!({
-        "group": planned.group,
-        "partitions": names_json(&planned.partitions),
-        "from": planned.from,
-        "to": planned.to,
-        "bytes": planned.bytes,
-    })
-}
-
 fn move_json(it: &v1::Move) -> Value {
-    json!({
-        "id": it.id,
-        "group": it.group,
-        "partitions": names_json(&it.partitions),
-        "from": it.from,
-        "to": it.to,
-        "cause": cause_name(it.cause()),
-        "phase": phase_name(it.phase()),
-        "cancelled": it.cancelled,
-        "started_millis": it.started_millis,
-        "bytes": it.bytes,
-        "bytes_sent": it.bytes_sent,
-        "entries_left": it.entries_left,
-    })
+    json_with(
+        it,
+        json!({ "cause": cause_name(it.cause()), "phase": phase_name(it.phase()) }),
+    )
 }
 
 fn cause_name(cause: v1::r#move::Cause) -> &'static str {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::verification;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{hex, partition_json, table};
+use crate::terminal::output::{hex, json_with, table};
 use crate::terminal::progress::thousands;
 use crate::terminal::text::escape;
 
@@ -19,8 +19,7 @@ pub async fn partitions(
     space: Option<&str>,
 ) -> Result<Exit, Failure> {
     let partitions = client.partitions(space).await?;
-    let list: Vec<Value> = partitions.iter().map(partition_json).collect();
-    let value = json!({ "partitions": list });
+    let value = json!({ "partitions": partitions });
     args.output.print(&value, || partition_table(&partitions))?;
     Ok(Exit::Ok)
 }
@@ -103,20 +102,10 @@ fn conflict_table(found: &v1::ListConflictsResponse) -> String {
 pub async fn status(client: &Client, args: &ClientArgs) -> Result<Exit, Failure> {
     let status = client.status().await?;
     let events = status.verification_events.iter().map(verification::json);
-    let value = json!({
-        "verification_events": events.collect::<Vec<_>>(),
-        "cluster_id": status.cluster_id,
-        "node": status.node,
-        "version": status.version,
-    "release": status.release,
-        "control_leader": status.control_leader,
-        "control_index": status.control_index,
-        "nodes": status.nodes,
-        "nodes_alive": status.nodes_alive,
-        "spaces": status.spaces,
-        "partitions": status.partitions,
-        "partitions_without_primary": status.partitions_without_primary,
-    });
+    let value = json_with(
+        &status,
+        json!({ "verification_events": Value::from_iter(events) }),
+    );
     args.output.print(&value, || status_text(&status))?;
     Ok(Exit::Ok)
 }
@@ -198,19 +187,7 @@ pub async fn nodes(client: &Client, args: &ClientArgs) -> Result<Exit, Failure> 
         }
     }
     let list = nodes.iter().map(|node| {
-        json!({
-            "id": node.id,
-            "client_address": node.client_address,
-            "peer_address": node.peer_address,
-            "http_address": node.http_address,
-            "zone": node.zone,
-            "liveness": liveness_name(node.liveness()),
-            "replicas": node.replicas,
-            "primaries": node.primaries,
-            "version": node.version,
-            "state": state_name(node.state()),
-            "votes": node.votes,
-        })
+        json_with(node, json!({ "liveness": liveness_name(node.liveness()), "state": state_name(node.state()) }))
     });
     let value = json!({ "nodes": list.collect::<Vec<_>>() });
     args.output.print(&value, || {

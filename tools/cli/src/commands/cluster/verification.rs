@@ -3,6 +3,7 @@
 use engram_client::types::{VerificationEvent, verification_event::Kind};
 use serde_json::{Value, json};
 
+use crate::terminal::output::json_with;
 use crate::terminal::text::escape;
 
 /// Whether the replica is still wrong.
@@ -28,12 +29,5 @@ pub fn json(event: &VerificationEvent) -> Value {
         Kind::Alarm => "alarm",
         Kind::Rebuilt => "rebuilt",
     };
-    json!({
-        "kind": kind,
-        "space": event.space,
-        "partition": event.partition,
-        "node": event.node,
-        "reason": event.reason,
-        "at_millis": event.at_millis,
-    })
+    json_with(event, json!({ "kind": kind }))
 }

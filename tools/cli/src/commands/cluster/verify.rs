@@ -2,7 +2,7 @@
 
 use clap::Args;
 use engram_client::types as v1;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
@@ -30,13 +30,13 @@ pub async fn verify(args: &VerifyArgs, client_args: &ClientArgs) -> Result<Exit,
             Vec::new()
         }
     };
-    let (mut value, mut equal) = (verify_json(&answer), answer.equal);
+    let (mut value, mut equal) = (json!(answer), answer.equal);
     let (mut texts, mut values) = (vec![verify_text(&args.space, &answer)], Vec::new());
     for v1::Branch { name, .. } in branches {
         let answer = client.verify(&name, args.deep).await?;
         equal &= answer.equal;
         texts.push(format!("branch {name}\n{}", verify_text(&name, &answer)));
-        let mut branch = verify_json(&answer);
+        let mut branch = json!(answer);
         branch["name"] = name.into();
         values.push(branch);
     }
@@ -44,31 +44,6 @@ pub async fn verify(args: &VerifyArgs, client_args: &ClientArgs) -> Result<Exit,
     value["branches"] = values.into();
     client_args.output.print(&value, || texts.join("\n\n"))?;
     Ok(Exit::answer(equal))
-}
-
-fn verify_json(answer: &v1::VerifyResponse) -> Value {
-    let replica = |replica: &v1::ReplicaDigests| {
-        json!({
-            "node": replica.node,
-            "agrees": replica.agrees,
-            "error": replica.error,
-            "log_hash": hex(&replica.log_hash),
-            "memory_digest": hex(&replica.memory_digest),
-            "edge_digest": hex(&replica.edge_digest),
-            "topology_digest": hex(&replica.topology_digest),
-            "generation": replica.generation,
-            "index_jobs": replica.index_jobs,
-        })
-    };
-    let partitions = answer.partitions.iter().map(|partition| {
-        json!({
-            "partition": partition.partition,
-            "sequence": partition.sequence,
-            "equal": partition.equal,
-            "replicas": partition.replicas.iter().map(replica).collect::<Vec<_>>(),
-        })
-    });
-    json!({ "equal": answer.equal, "partitions": partitions.collect::<Vec<_>>() })
 }
 
 /// A row per replica, then the verdict with every replica that disagrees by name.

@@ -44,12 +44,10 @@ pub(super) enum HooksCommand {
 pub(super) struct DestinationArgs {
     #[command(flatten)]
     team: TeamArgs,
-    /// Embedder of a new space: builtin, one in the nodes' configuration, or none [default: builtin]
+    /// Embedder of a new space: builtin, builtin:int8, OWNER/MODEL, one in the nodes' configuration, or none for
+    /// a space that is searched by keywords [default: builtin:int8]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     embedder: Option<String>,
-    /// Create a space that is searched by keywords only; the same as --embedder none
-    #[arg(long, conflicts_with = "embedder")]
-    no_embeddings: bool,
     /// The git branch that the space itself holds [default: the one that it holds, or else the
     /// default branch of origin, main or master]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
@@ -104,7 +102,6 @@ impl DestinationArgs {
     fn locate(&self) -> Result<(Checkout, Destination), Failure> {
         let (checkout, mut destination) = self.team.locate()?;
         let embedder = self.embedder.as_deref().map(embedder_name);
-        let embedder = embedder.or(self.no_embeddings.then_some(""));
         destination.embedder = embedder.map(str::to_owned).or(destination.embedder);
         destination.default_branch = self.default_branch.clone().or(destination.default_branch);
         Ok((checkout, destination))

@@ -33,13 +33,13 @@ pub(super) struct IndexArgs {
     #[arg(default_value = ".")]
     path: PathBuf,
     /// The branch, tag or commit to fetch from a git URL [default: its default branch]
-    #[arg(long, visible_alias = "revision", value_name = "REVISION")]
+    #[arg(long, value_name = "REVISION")]
     rev: Option<String>,
     /// Name of the space; SPACE@BRANCH writes to that branch, whatever git says
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     space: String,
     /// Index the tree as one of several repositories of the space; its ids begin with NAME/
-    #[arg(long, visible_alias = "repository", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     repo: Option<String>,
     /// A compiler's SCIP index, whose references replace Engram's own in the files that it covers;
     /// may be repeated
@@ -48,12 +48,10 @@ pub(super) struct IndexArgs {
     /// Keep running, and index each change as it is saved. With --output json, each run is one line
     #[arg(long)]
     watch: bool,
-    /// Embedder of a new space: builtin, one in the nodes' configuration, or none [default: builtin]
+    /// Embedder of a new space: builtin, builtin:int8, OWNER/MODEL, one in the nodes' configuration, or none for
+    /// a space that is searched by keywords [default: builtin:int8]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     embedder: Option<String>,
-    /// Create a space that is searched by keywords only; the same as --embedder none
-    #[arg(long, conflicts_with = "embedder")]
-    no_embeddings: bool,
     /// The git branch that the tree stands for, such as in a detached checkout [default: that of HEAD]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     branch: Option<String>,
@@ -82,9 +80,7 @@ impl IndexArgs {
     fn options(&self) -> IndexOptions {
         let mut options = IndexOptions::new(&self.path, &self.space);
         let embedder = self.embedder.as_deref().map(embedder_name);
-        options.embedder = embedder
-            .or(self.no_embeddings.then_some(""))
-            .map(str::to_owned);
+        options.embedder = embedder.map(str::to_owned);
         options.branch.clone_from(&self.branch);
         options.default_branch.clone_from(&self.default_branch);
         options.repository.clone_from(&self.repo);
@@ -353,10 +349,7 @@ pub(super) fn failure(error: IndexError) -> Failure {
         ),
         IndexError::AuthoredFile(_) => (Exit::Usage, "correct the file, and index again"),
         IndexError::Git(_) => (Exit::Usage, "repair git, or pass --no-git"),
-        IndexError::OtherEmbedder { .. } => (
-            Exit::Refused,
-            "the same command without --embedder and --no-embeddings",
-        ),
+        IndexError::OtherEmbedder { .. } => (Exit::Refused, "the same command without --embedder"),
         IndexError::Watch(_) => (
             Exit::Usage,
             "raise the system's limit (fs.inotify.max_user_watches), or exclude directories in .ignore",

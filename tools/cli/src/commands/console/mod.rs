@@ -3,13 +3,15 @@
 mod browser;
 mod relay;
 
+use std::sync::Arc;
+
 use clap::Args;
 use engram_client::ErrorKind;
 use engram_proto::CONSOLE_PATH;
 use engram_seams::{Seams, signals};
 
 use self::relay::Relay;
-use crate::context::ClientArgs;
+use crate::context::{ClientArgs, Database};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{self, Output};
 
@@ -28,8 +30,8 @@ pub(super) async fn run(
     client: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    match client.local {
-        Some(_) => Box::pin(serve(args, client, seams)).await,
+    match &client.database {
+        Some(database) => Box::pin(serve(args, database.clone(), client, seams)).await,
         None => Box::pin(open_cluster(args, client)).await,
     }
 }
@@ -67,8 +69,12 @@ async fn first_answering(client: &ClientArgs) -> Result<&str, Failure> {
 }
 
 /// Serves until SIGTERM or SIGINT.
-async fn serve(args: &ConsoleArgs, client: &ClientArgs, seams: &Seams) -> Result<Exit, Failure> {
-    let database = client.database()?.clone();
+async fn serve(
+    args: &ConsoleArgs,
+    database: Arc<dyn Database>,
+    client: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
     // The page cannot ask for a token that the directory's node wants, so that fails here.
     client.connect()?.list_spaces().await?;
     let shutdown = signals()?;

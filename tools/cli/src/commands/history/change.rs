@@ -7,7 +7,7 @@ use engram_seams::time::timestamp;
 use engram_types::transaction::TransactionId;
 use serde_json::{Value, json};
 
-use crate::terminal::output::{brief, decimal, edge_json, memory_json, relation_text, shorten};
+use crate::terminal::output::{brief, decimal, relation_text, shorten};
 use crate::terminal::text::escape;
 
 /// A change of a newer node has the kind `kind_unspecified`.
@@ -23,7 +23,7 @@ fn origin_name(change: &v1::Change) -> &'static str {
     }
 }
 
-pub(super) fn unless_empty(text: &str) -> Option<&str> {
+fn unless_empty(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
@@ -42,10 +42,10 @@ pub(super) fn change_json(change: &v1::Change) -> Value {
         value["transaction"] = json!({"id": change.writer, "parts": parts});
     }
     if let Some(memory) = &change.memory {
-        value["memory"] = memory_json(memory);
+        value["memory"] = memory.to_json();
     }
     if let Some(edge) = &change.edge {
-        value["edge"] = edge_json(edge);
+        value["edge"] = edge.to_json();
         value["to_hash"] = json!(change.to_hash);
     }
     if change.kind() == Kind::MergeConflict {

@@ -12,12 +12,12 @@ use serde_json::json;
 
 use super::change::{arrow, excerpts, fields, weighted};
 use crate::context::ClientArgs;
-use crate::formats::diff_file::{Header, Writer};
 use crate::options::point::revision;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{Output, brief, decimal, line};
 use crate::terminal::progress::thousands;
 use crate::terminal::text::escape;
+use engram_import_export::formats::diff_file::{Header, Writer};
 
 /// Characters of a field's old or new value.
 const VALUE_CHARACTERS: usize = 48;

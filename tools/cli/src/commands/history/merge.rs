@@ -7,12 +7,12 @@ use engram_client::types::{self as v1, merge_response::State};
 use engram_client::{Error, Outcome};
 use serde_json::{Value, json};
 
-use super::change::{arrow, excerpts, short_writer, side_fields, unless_empty};
+use super::change::{arrow, excerpts, short_writer, side_fields};
 use super::rules::{Rules, parse_resolution};
 use crate::context::ClientArgs;
 use crate::options::point::{parse_point, revision};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{edge_json, memory_json, table};
+use crate::terminal::output::table;
 use crate::terminal::progress::{counted, thousands};
 use crate::terminal::text::escape;
 
@@ -63,16 +63,11 @@ impl MergeArgs {
         let file = file.unwrap_or_default();
         let rest = (self.ours.then_some(v1::MergeChoice::Ours))
             .or(self.theirs.then_some(v1::MergeChoice::Theirs));
-        let mut rules = file.to_api();
-        rules.extend(rest.map(|choice| v1::MergeRule {
-            field: "*".to_owned(),
-            choice: choice.into(),
-        }));
         Ok(v1::MergeRequest {
             source: revision(&self.source, None)?,
             target: self.into.clone(),
             dry_run: self.dry_run,
-            rules,
+            rules: file.to_api(rest),
             resolutions: self.resolve.clone(),
             max_conflicts: file.max_conflicts,
             ..Default::default()
@@ -162,20 +157,11 @@ fn report(
 }
 
 fn conflict_json(conflict: &v1::MergeConflict) -> Value {
-    let mut value = json!({
-        "id": conflict.id,
-        "fields": conflict.fields,
-        "resolved": conflict.resolved,
-        "base": conflict.base.as_ref().map(memory_json),
-        "ours": conflict.ours.as_ref().map(memory_json),
-        "theirs": conflict.theirs.as_ref().map(memory_json),
-        "ours_writer": unless_empty(&conflict.ours_writer),
-        "theirs_writer": unless_empty(&conflict.theirs_writer),
-    });
+    let mut value = json!(conflict);
     if conflict.ours_edge.is_some() || conflict.theirs_edge.is_some() {
-        value["base_edge"] = json!(conflict.base_edge.as_ref().map(edge_json));
-        value["ours_edge"] = json!(conflict.ours_edge.as_ref().map(edge_json));
-        value["theirs_edge"] = json!(conflict.theirs_edge.as_ref().map(edge_json));
+        value["base_edge"] = json!(conflict.base_edge);
+        value["ours_edge"] = json!(conflict.ours_edge);
+        value["theirs_edge"] = json!(conflict.theirs_edge);
     }
     value
 }

@@ -8,5 +8,3 @@ pub(crate) mod retention;
 pub(crate) mod rules;
 pub(crate) mod versions;
 pub(crate) mod watch;
-
-pub use crate::options::point::AsOfArgs;

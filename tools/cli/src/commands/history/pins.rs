@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use engram_client::{Error, Outcome, types as v1};
 use engram_seams::time::timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::context::ClientArgs;
 use crate::options::point::{parse_point, revision, without_point};
@@ -89,19 +89,6 @@ fn failure(error: Error, command: &str, space: &str) -> Failure {
     failure
 }
 
-pub(super) fn tag_json(tag: &v1::Tag) -> Value {
-    json!({ "name": tag.name, "cursor": tag.cursor, "millis": tag.millis })
-}
-
-pub(super) fn branch_json(branch: &v1::Branch) -> Value {
-    json!({
-        "name": branch.name,
-        "parent": branch.parent,
-        "cursor": branch.cursor,
-        "millis": branch.millis,
-    })
-}
-
 fn time(millis: i64) -> String {
     timestamp(millis.unsigned_abs())
 }
@@ -113,11 +100,11 @@ pub(crate) async fn tag(args: &TagArgs, client_args: &ClientArgs) -> Result<Exit
             let tag = client.space(pin.revision()?).create_tag(&pin.name).await;
             let tag = tag.map_err(|error| failure(error, "tag", &pin.space))?;
             let text = || format!("created tag {} as of {}", tag.name, time(tag.millis));
-            output.print(&tag_json(&tag), text)?;
+            output.print(&json!(tag), text)?;
         }
         TagCommand::List { space } => {
             let tags = client.space(space).describe_history().await?.tags;
-            let value = json!({ "tags": Value::from_iter(tags.iter().map(tag_json)) });
+            let value = json!({ "tags": tags });
             let row = |tag: &v1::Tag| vec![tag.name.clone(), time(tag.millis)];
             output.print(&value, || match tags.is_empty() {
                 true => format!("no tags; try: engram tag create {} NAME", shell_word(space)),
@@ -140,14 +127,14 @@ pub(crate) async fn branch(args: &BranchArgs, client_args: &ClientArgs) -> Resul
         BranchCommand::Create(pin) => {
             let branch = client.space(pin.revision()?).create_branch(&pin.name).await;
             let branch = branch.map_err(|error| failure(error, "branch", &pin.space))?;
-            output.print(&branch_json(&branch), || {
+            output.print(&json!(branch), || {
                 let (name, parent, time) = (&branch.name, &branch.parent, time(branch.millis));
                 format!("created branch {name} from {parent} as of {time}")
             })?;
         }
         BranchCommand::List { space } => {
             let all = client.space(space).describe_history().await?.branches;
-            let value = json!({ "branches": Value::from_iter(all.iter().map(branch_json)) });
+            let value = json!({ "branches": all });
             let row = |it: &v1::Branch| vec![it.name.clone(), it.parent.clone(), time(it.millis)];
             let space = shell_word(space);
             output.print(&value, || match all.is_empty() {

@@ -6,7 +6,6 @@ use engram_client::{Client, SpaceClient, types as v1};
 use engram_seams::time::timestamp;
 use serde_json::{Value, json};
 
-use super::pins::{branch_json, tag_json};
 use crate::context::ClientArgs;
 use crate::options::period;
 use crate::terminal::failure::{Exit, Failure};
@@ -23,8 +22,8 @@ pub(crate) fn parse(text: &str) -> Result<i64, String> {
     match text {
         "off" => Ok(0),
         "forever" => Ok(FOREVER),
-        _ => (humantime::parse_duration(text).ok())
-            .and_then(|time| i64::try_from(time.as_millis()).ok())
+        _ => (period::parse_millis(text).ok())
+            .and_then(|millis| i64::try_from(millis).ok())
             .filter(|millis| *millis >= 1_000)
             .ok_or_else(|| "expected a duration of at least 1s such as 24h, forever or off".into()),
     }
@@ -67,25 +66,12 @@ pub(crate) async fn describe(
         false => Err("no majority answers".to_owned()),
     };
     match described {
-        Ok(history) => (history_json(&history), head + &details(&history)),
+        Ok(history) => (json!(history), head + &details(&history)),
         Err(cause) => (
             json!({ "retention_millis": space.history_millis, "error": cause }),
             format!("{head}; its size is unknown: {}", escape(&cause)),
         ),
     }
-}
-
-fn history_json(history: &v1::DescribeHistoryResponse) -> Value {
-    json!({
-        "retention_millis": history.retention_millis,
-        "changes": history.changes,
-        "bytes": history.bytes,
-        "oldest_millis": Some(history.oldest_millis).filter(|millis| *millis > 0),
-        "tags": Value::from_iter(history.tags.iter().map(tag_json)),
-        "branches": Value::from_iter(history.branches.iter().map(branch_json)),
-        "branch": history.branch.as_ref().map(branch_json),
-        "merging_from": Some(&history.merging_from).filter(|name| !name.is_empty()),
-    })
 }
 
 fn details(history: &v1::DescribeHistoryResponse) -> String {

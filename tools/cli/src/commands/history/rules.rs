@@ -1,14 +1,12 @@
 //! The file of `engram merge --rules`, and the value of `--resolve`.
 
-use std::fs::File;
-use std::io::Read as _;
 use std::path::Path;
 
 use engram_client::types as v1;
 use serde::Deserialize;
 
 use crate::terminal::failure::Failure;
-use crate::terminal::text::decode;
+use crate::terminal::text::read_file;
 
 const RULES_FILE_BYTES_MAX: u64 = 1 << 20;
 const EXAMPLE: &str = r#"a file like {"rules": [{"field": "content", "choice": "prefer-newer"}], "max_conflicts": 10}"#;
@@ -41,19 +39,12 @@ enum Choice {
 impl Rules {
     pub fn read(path: &Path) -> Result<Self, Failure> {
         let failed = |why: String| Failure::usage(format!("{}: {why}", path.display()), EXAMPLE);
-        let mut bytes = Vec::new();
-        File::open(path)
-            .and_then(|file| file.take(RULES_FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-            .map_err(|error| failed(error.to_string()))?;
-        if bytes.len() as u64 > RULES_FILE_BYTES_MAX {
-            let why = format!("it is larger than {RULES_FILE_BYTES_MAX} bytes");
-            return Err(failed(why));
-        }
-        let text = decode(&bytes).map_err(failed)?;
+        let text = read_file(path, RULES_FILE_BYTES_MAX).map_err(failed)?;
         serde_json::from_str(&text).map_err(|error| failed(error.to_string()))
     }
 
-    pub fn to_api(&self) -> Vec<v1::MergeRule> {
+    /// `rest` decides the fields that no rule names.
+    pub fn to_api(&self, rest: Option<v1::MergeChoice>) -> Vec<v1::MergeRule> {
         let rule = |rule: &Rule| {
             let choice = match rule.choice {
                 Choice::Ours => v1::MergeChoice::Ours,
@@ -66,7 +57,11 @@ impl Rules {
                 choice: choice.into(),
             }
         };
-        self.rules.iter().map(rule).collect()
+        let rest = rest.map(|choice| v1::MergeRule {
+            field: "*".to_owned(),
+            choice: choice.into(),
+        });
+        self.rules.iter().map(rule).chain(rest).collect()
     }
 }
 

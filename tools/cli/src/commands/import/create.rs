@@ -1,12 +1,12 @@
 //! `engram import --create`.
 
+use engram_backup::restore::Restoring;
+use engram_backup::settings;
 use engram_client::{Client, types as v1};
+use engram_import_export::import::inputs::Inputs;
 
 use super::ImportArgs;
-use super::inputs::Inputs;
 use super::summary::Warnings;
-use crate::commands::backup::restoring::Restoring;
-use crate::commands::space::ensure;
 use crate::terminal::failure::Failure;
 
 /// With `--create`, the mark under which the copy of `source` fills its space, and whether an earlier run began that.
@@ -20,7 +20,7 @@ pub(super) async fn restoring(
         return Ok(None);
     }
     let restoring = Restoring::new(client, origin, source);
-    match ensure::existing(client, &args.space).await? {
+    match settings::existing(client, &args.space).await? {
         None => Ok(Some((restoring, false))),
         Some(space) if restoring.continues_in(&space)? => {
             restoring.take_over(&args.space).await?;
@@ -42,7 +42,8 @@ pub(super) async fn space(
     if let Some(request) = inputs.exported.take() {
         let request = v1::CreateSpaceRequest { restore, ..request };
         let replicas = request.replicas;
-        if let Err(mut failure) = ensure::with_settings(client, request).await {
+        if let Err(error) = settings::with_settings(client, request).await {
+            let mut failure = Failure::from(error);
             if failure.code == "TOO_FEW_NODES" {
                 failure.next = format!("--replicas N, with fewer than the {replicas} requested");
             }
@@ -60,13 +61,13 @@ pub(super) async fn space(
         ..args.shape.request(&args.space, dimension.unwrap_or(0))
     };
     let name = &args.space;
-    match ensure::existing(client, name).await? {
+    match settings::existing(client, name).await? {
         Some(space) => {
-            let differences = ensure::differences_in(client, &space, request.clone()).await?;
+            let differences = settings::differences_in(client, &space, request.clone()).await?;
             if let Some(chosen) = differences.iter().find(|it| !it.is_default) {
-                return Err(chosen.refusal(name));
+                return Err(chosen.refusal(name).into());
             }
-            let kept = |it: &ensure::Difference| {
+            let kept = |it: &settings::Difference| {
                 format!("space {name} exists and stays as it is: {}", it.text)
             };
             warnings.add(differences.iter().map(kept));

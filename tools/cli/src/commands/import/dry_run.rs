@@ -1,18 +1,17 @@
 //! `engram import --dry-run`: shows how the files are understood, and contacts no node.
 
+use engram_import_export::bulk::gaps::Gaps;
+use engram_import_export::bulk::rehearse::{Rehearsal, Rehearsed};
+use engram_import_export::formats::Reading;
+use engram_import_export::formats::jsonl::Embeddings;
+use engram_import_export::formats::records::Kind;
+use engram_import_export::import::inputs::Inputs;
 use engram_seams::Seams;
 use serde_json::{Value, json};
 
 use super::ImportArgs;
-use super::inputs::Inputs;
 use super::summary::Warnings;
-use crate::bulk::gaps::Gaps;
-use crate::bulk::rehearse::{Rehearsal, Rehearsed};
 use crate::context::ClientArgs;
-use crate::formats::Reading;
-use crate::formats::jsonl::Embeddings;
-use crate::formats::records::Kind;
-use crate::options::vector::metric_of;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{shorten, table};
 use crate::terminal::progress::counted;
@@ -22,7 +21,7 @@ const RECORD_CHARACTERS: usize = 300;
 
 pub(super) async fn run(
     args: &ImportArgs,
-    mut inputs: Inputs,
+    inputs: Inputs,
     mut warnings: Warnings,
     client_args: &ClientArgs,
     seams: &Seams,
@@ -34,17 +33,13 @@ pub(super) async fn run(
     let space = (inputs.exported).unwrap_or_else(|| args.shape.request(&args.space, dimension));
     let mut rehearsal = Rehearsal {
         seams,
-        embeddings: Embeddings {
-            dimension: space.dimension,
-            metric: metric_of(space.metric()),
-        },
-        is_bulk: args.bulk,
+        embeddings: Embeddings::new(space.dimension, space.metric()),
         gaps: Gaps::default(),
     };
     let (mut files, mut lines) = (Vec::new(), Vec::new());
     let (mut memories, mut edges, mut rejected) = (0, 0, 0);
     for (input, reading) in inputs.all.into_iter().zip(&inputs.readings) {
-        let creates_ends = input.edges.as_ref().is_some_and(|it| it.creates_ends);
+        let creates_ends = input.source.creates_ends;
         let rehearsed = rehearsal.of(input).await?;
         match reading.kind {
             Kind::Memories => memories += rehearsed.accepted,

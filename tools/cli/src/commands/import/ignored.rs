@@ -1,13 +1,14 @@
 //! Warnings of options that have no effect on the files at hand.
 
+use engram_import_export::bulk::load::{IN_FLIGHT_DEFAULT, OnError};
+use engram_import_export::formats::records::Kind;
+use engram_import_export::import::inputs::Inputs;
+
 use super::ImportArgs;
-use super::inputs::Inputs;
-use crate::bulk::load::{IN_FLIGHT_DEFAULT, OnError};
 use crate::commands::space::MetricArg;
-use crate::formats::records::Kind;
 use crate::terminal::failure::Failure;
 
-pub(super) fn for_records(args: &ImportArgs, inputs: &mut Inputs) -> Result<Vec<String>, Failure> {
+pub(super) fn for_records(args: &ImportArgs, inputs: &Inputs) -> Result<Vec<String>, Failure> {
     let mut warnings = Vec::new();
     let unused = args.reading.without_effect(&inputs.readings);
     if !unused.is_empty() && !inputs.is_empty()? {
@@ -52,11 +53,10 @@ pub(super) fn against_export(args: &ImportArgs) -> Vec<&'static str> {
 }
 
 fn server(args: &ImportArgs) -> Vec<&'static str> {
-    let server = &args.reading.server;
     given(&[
-        ("--from-user", server.from_user.is_some()),
-        ("--from-database", server.from_database.is_some()),
-        ("--from-ca", server.from_ca.is_some()),
+        ("--from-user", args.from_user.is_some()),
+        ("--from-database", args.from_database.is_some()),
+        ("--from-ca", args.from_ca.is_some()),
     ])
 }
 

@@ -3,38 +3,38 @@
 mod apply;
 mod create;
 mod dry_run;
-mod ids;
+mod errors;
 mod ignored;
-mod inputs;
 mod neo4j;
-mod relationships;
 mod summary;
 
 use std::path::PathBuf;
 
 use clap::Args;
 use engram_client::types as v1;
+use engram_import_export::bulk::colocate::{Colocated, colocate};
+use engram_import_export::bulk::duplicates;
+use engram_import_export::bulk::ends::EndsRule;
+use engram_import_export::bulk::input::Input;
+use engram_import_export::bulk::load::{Findings, IN_FLIGHT_DEFAULT, Loader, OnError, Rules};
+use engram_import_export::bulk::rejects::Rejects;
+use engram_import_export::formats::ReadOptions;
+use engram_import_export::formats::jsonl::Embeddings;
+use engram_import_export::formats::layout::Manifest;
+use engram_import_export::formats::records::Kind;
+use engram_import_export::formats::source::Source;
+use engram_import_export::formats::stream::is_same;
+use engram_import_export::import::ids;
+use engram_import_export::import::inputs::{Files, Inputs, Named};
+use engram_import_export::import::relationships::{self, EqualRows, Target};
+use engram_import_export::keywords;
+use engram_import_export::neo4j::address::Address;
 use engram_seams::Seams;
 use engram_types::model::SlotRange;
 
-use self::inputs::{Inputs, Named};
-use self::relationships::{EqualRows, Target};
-use self::summary::{Counts, Warnings, report, warn_of_unsearched};
+use self::summary::{Summary, Warnings, report};
 use super::space::ShapeArgs;
-use crate::bulk::colocate::{Colocated, colocate_sources};
-use crate::bulk::duplicates;
-use crate::bulk::ends::EndsRule;
-use crate::bulk::load::{
-    Findings, IN_FLIGHT_DEFAULT, Input, LoadError, Loaded, Loader, OnError, Rules,
-};
-use crate::bulk::rejects::Rejects;
 use crate::context::{ClientArgs, DatabaseUse};
-use crate::formats::ReadOptions;
-use crate::formats::jsonl::Embeddings;
-use crate::formats::layout::Manifest;
-use crate::formats::records::Kind;
-use crate::formats::source::{Source, is_same};
-use crate::options::vector::metric_of;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::Progress;
 
@@ -56,25 +56,26 @@ pub struct ImportArgs {
     /// A file that holds associations
     #[arg(long, value_name = "[RELATION=]FILE")]
     pub edges: Vec<PathBuf>,
-    /// Import a directory that `engram export` wrote. Implies --keep-times; with --create, the
-    /// space gets the exported settings, of which --replicas can be overridden. With a URL such as
-    /// bolt://HOST or neo4j+s://HOST, copy a running Neo4j 5 database with its indexes and
-    /// constraints; the same command resumes an interrupted copy
+    /// Import a directory that `engram export` wrote, or copy a running Neo4j 5 database.
+    ///
+    /// A directory implies --keep-times; with --create, the space gets the exported settings, of
+    /// which --replicas can be overridden. A URL such as bolt://HOST or neo4j+s://HOST copies the
+    /// database with its indexes and constraints; the same command resumes an interrupted copy.
     #[arg(long, value_name = "DIR|URL", conflicts_with_all = [
-        "memories", "embeddings", "edges", "colocate", "bulk", "files",
+        "memories", "embeddings", "edges", "colocate", "files",
     ])]
     pub from: Option<PathBuf>,
     /// Store each record's created_millis and updated_millis instead of the current time. Records
     /// that already exist are left unchanged
-    #[arg(long, conflicts_with = "bulk")]
+    #[arg(long)]
     pub keep_times: bool,
     /// Let the files overrule the space: their associations replace those with the same ends and
     /// relation, and a memory replaces one with other labels, or an earlier row of its file
-    #[arg(long, conflicts_with_all = ["bulk", "keep_times", "from"])]
+    #[arg(long, conflicts_with_all = ["keep_times", "from"])]
     pub replace: bool,
     /// What rows are whose ends, relation and properties equal those of stored relationships
     /// [default: skip, but refuse a file that also has other rows]
-    #[arg(long, value_enum, value_name = "ACTION", conflicts_with_all = ["bulk", "from", "replace"])]
+    #[arg(long, value_enum, value_name = "ACTION", conflicts_with_all = ["from", "replace"])]
     pub equal_rows: Option<EqualRows>,
     /// Reject an association unless both of its memories exist or are in this import
     #[arg(long)]
@@ -90,13 +91,6 @@ pub struct ImportArgs {
     /// rewritten files and the mapping of ids are written to this directory
     #[arg(long, value_name = "DIR", requires = "memories", requires = "edges")]
     pub colocate: Option<PathBuf>,
-    /// Bypass the Raft log, which is faster. Requires a space that has never been written to, and
-    /// memories without embeddings
-    #[arg(long, conflicts_with_all = ["embeddings", "in_flight"])]
-    pub bulk: bool,
-    /// Resume the interrupted bulk load with this id, using the same files
-    #[arg(long, value_name = "UUID", requires = "bulk")]
-    pub load: Option<uuid::Uuid>,
     /// What to do when a record is rejected
     #[arg(long, value_enum, default_value_t)]
     pub on_error: OnError,
@@ -116,6 +110,17 @@ pub struct ImportArgs {
     pub shape: ShapeArgs,
     #[command(flatten)]
     pub reading: ReadOptions,
+    /// User at the server of --from URL. The password is read from NEO4J_PASSWORD, or asked for
+    /// [default: NEO4J_USERNAME, or neo4j]
+    #[arg(long, value_name = "NAME")]
+    pub from_user: Option<String>,
+    /// Database to copy from that server [default: NEO4J_DATABASE, or the user's home database]
+    #[arg(long, value_name = "NAME")]
+    pub from_database: Option<String>,
+    /// CA certificate (PEM) used to verify that server, with bolt+s or neo4j+s [default: those of
+    /// the system]
+    #[arg(long, value_name = "FILE")]
+    pub from_ca: Option<PathBuf>,
 }
 
 impl ImportArgs {
@@ -126,6 +131,21 @@ impl ImportArgs {
             (false, false) => DatabaseUse::Existing,
         }
     }
+
+    fn named(&self) -> Files<'_> {
+        Files {
+            space: &self.space,
+            files: &self.files,
+            memories: &self.memories,
+            embeddings: self.embeddings.clone(),
+            edges: &self.edges,
+            from: self.from.as_deref(),
+            colocates: self.colocate.is_some(),
+            require_ends: self.require_ends,
+            create_ends: self.create_ends,
+            reading: &self.reading,
+        }
+    }
 }
 
 pub async fn run(
@@ -134,22 +154,22 @@ pub async fn run(
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let mut rejects = Rejects::new(report_path(args)?);
-    if let Some(address) = args.from.as_deref().and_then(neo4j::Address::parse) {
+    if let Some(address) = args.from.as_deref().and_then(Address::parse) {
         return Box::pin(neo4j::run(address?, rejects, args, client_args, seams)).await;
     }
-    let mut inputs = Inputs::open(args)?;
+    let mut inputs = open(args)?;
     if let Some(diff) = inputs.diff.take() {
-        return Box::pin(apply::run(*diff, args, client_args)).await;
+        return Box::pin(apply::run(&diff, args, client_args)).await;
     }
     inputs.all.iter_mut().try_for_each(Input::check)?;
     // An export has each memory and each association once, under the name that it must get again.
     let is_copy = args.from.is_some();
     if !is_copy {
-        ids::check_files(&mut inputs, args.replace)?;
+        ids::check_files(&inputs, args.replace)?;
     }
     let mut warnings = Warnings::new(client_args.output);
     warnings.add(inputs.warnings());
-    warnings.add(ignored::for_records(args, &mut inputs)?);
+    warnings.add(ignored::for_records(args, &inputs)?);
     if args.dry_run {
         if !is_copy {
             relationships::keep_apart(&mut inputs.all, None).await?;
@@ -169,9 +189,12 @@ pub async fn run(
             empty_files: inputs.readings.into_iter().map(|it| it.file).collect(),
             ..Findings::default()
         };
-        let counts = Counts::of_import(kinds, &Loaded::default(), &findings);
-        let counts = counts.with_warnings(args, &findings, warnings);
-        report(args, client_args, counts, &findings, &rejects, None)?;
+        let summary = Summary {
+            kinds,
+            findings,
+            ..Summary::default()
+        };
+        report(args, client_args, &summary, warnings, &rejects)?;
         return Ok(Exit::Ok);
     }
     let described = client.describe_space(&args.space).await?;
@@ -179,25 +202,22 @@ pub async fn run(
     let colocated = colocated(args, &described.partitions, &mut inputs.all)?;
     let mut present = None;
     if !is_copy {
-        // A bulk load needs an empty space, and must send the same records when it is resumed.
-        let stored = (!args.replace && !args.bulk).then(|| client.space(&args.space));
+        let stored = (!args.replace).then(|| client.space(&args.space));
         if let Some(space) = stored.as_ref().filter(|_| colocated.is_none()) {
-            Box::pin(ids::check_space(&mut inputs, space)).await?;
+            Box::pin(ids::check_space(&inputs, space)).await?;
         }
         let (id, equal_rows) = (space.id, args.equal_rows);
         let target = stored.as_ref().map(|space| Target {
             space,
             id,
             equal_rows,
+            progress: Progress::Shown.bars(),
         });
         present
             .insert(relationships::keep_apart(&mut inputs.all, target).await?)
             .begin();
     }
-    let embeddings = Embeddings {
-        dimension: space.dimension,
-        metric: metric_of(space.metric()),
-    };
+    let embeddings = Embeddings::new(space.dimension, space.metric());
     let rules = Rules {
         missing_ends: match (args.require_ends, inputs.has(Kind::Edges)) {
             (_, false) => EndsRule::Ignore,
@@ -208,48 +228,34 @@ pub async fn run(
         replace: args.replace,
         embedding_model: space.embedding_model,
         has_embedder: !space.embedder.is_empty(),
-        ..Rules::default()
     };
     let loader = Loader {
         space: client.space(&args.space),
         embeddings,
         on_error: args.on_error,
         in_flight: args.in_flight,
-        progress: Progress::Shown,
+        progress: Progress::Shown.bars(),
         seams: seams.clone(),
     };
-    let (mut counts, mut findings) = if args.bulk {
-        let id = args
-            .load
-            .map_or_else(|| seams.random_id(), uuid::Uuid::into_bytes);
-        let filling = loader.fill(id, inputs.all, rules.missing_ends, &mut rejects);
-        let (filled, findings) = filling.await?;
-        (Counts::of_bulk_load(&filled), findings)
-    } else {
-        let importing = loader.import(inputs.all, &rules, &described.partitions, &mut rejects);
-        let (loaded, findings) = Box::pin(importing)
-            .await
-            .map_err(|it| failure_of(it, is_copy))?;
-        (Counts::of_import(kinds, &loaded, &findings), findings)
-    };
-    if let Some(present) = present {
+    let importing = loader.load(inputs.all, &rules, &mut rejects);
+    let (loaded, mut findings) = Box::pin(importing).await.map_err(|error| match is_copy {
+        true => error.into(),
+        false => errors::resumable(error.into(), "then stores what is missing"),
+    })?;
+    if let Some(present) = &present {
         findings
             .empty_files
             .retain(|file| !present.files.contains(file));
-        counts.add_present(present.count);
         if rejects.count() + findings.present == 0 {
             present.finish();
         }
     }
-    // Records with timestamps, and those of a bulk load, are indexed in the background.
-    if space.keywords && (args.bulk || rules.keep_times || findings.ends_created > 0) {
-        super::space::keywords::wait(&client.space(&args.space), seams).await?;
+    // Records with timestamps, and created ends, are indexed in the background.
+    if space.keywords && (rules.keep_times || findings.ends_created > 0) {
+        let spinner = Progress::Shown.spinner("keywords");
+        keywords::wait(&client.space(&args.space), seams, &spinner).await?;
     }
-    // The cluster checks a bulk load itself.
-    let (duplicates, is_broken) = match args.bulk {
-        true => (Vec::new(), false),
-        false => duplicates::warnings(&client.space(&args.space)).await,
-    };
+    let (duplicates, is_broken) = duplicates::warnings(&client.space(&args.space)).await;
     if let Some((restoring, is_continued)) = restoring {
         restoring.finish(&args.space).await?;
         // Only the earlier run can have written them.
@@ -258,36 +264,43 @@ pub async fn run(
         }
     }
     warnings.add(duplicates);
-    let counts = counts.with_warnings(args, &findings, warnings);
-    warn_of_unsearched(args, client_args, &findings);
-    report(
-        args,
-        client_args,
-        counts,
-        &findings,
-        &rejects,
-        colocated.as_ref(),
-    )?;
-    Ok(Exit::answer(
-        rejects.count() + findings.present == 0 && !is_broken,
-    ))
+    let is_whole = rejects.count() + findings.present == 0 && !is_broken;
+    let summary = Summary {
+        kinds,
+        loaded,
+        findings,
+        edges_present: present.map(|it| it.count),
+        colocated,
+    };
+    report(args, client_args, &summary, warnings, &rejects)?;
+    Ok(Exit::answer(is_whole))
 }
 
-fn failure_of(error: LoadError, is_copy: bool) -> Failure {
-    match error {
-        LoadError::Client { error } if !is_copy => {
-            let mut failure = Failure::of_steps(error);
-            failure.next += "; the same command then stores what is missing";
-            failure
-        }
-        other => other.into(),
+fn open(args: &ImportArgs) -> Result<Inputs, Failure> {
+    if args.from.is_some()
+        && let Some(option) = ignored::against_export(args).first()
+    {
+        let message = format!(
+            "{option} cannot be used with --from DIR, which copies the exported space as it is"
+        );
+        let next = format!("the same command without {option}");
+        return Err(Failure::usage(message, next));
     }
+    let mut inputs = Inputs::open(&args.named())?;
+    if let Some(request) = inputs
+        .exported
+        .as_mut()
+        .filter(|_| args.shape.replicas != 0)
+    {
+        request.replicas = args.shape.replicas;
+    }
+    Ok(inputs)
 }
 
 fn report_path(args: &ImportArgs) -> Result<PathBuf, Failure> {
     let default = || PathBuf::from(format!("{}-rejected.jsonl", args.space.replace('/', "_")));
     let path = args.report.clone().unwrap_or_else(default);
-    let files = Named::all(args).into_iter().map(|file| file.path);
+    let files = Named::all(&args.named()).into_iter().map(|file| file.path);
     let mut inputs = files.chain(args.embeddings.clone());
     if path.is_file() && inputs.any(|input| is_same(&input, &path)) {
         let message = format!(
@@ -303,15 +316,13 @@ fn report_path(args: &ImportArgs) -> Result<PathBuf, Failure> {
 fn colocated(
     args: &ImportArgs,
     partitions: &[v1::Partition],
-    inputs: &mut [Input],
+    inputs: &mut Vec<Input>,
 ) -> Result<Option<Colocated>, Failure> {
-    let files = Named::all(args);
-    let (Some(directory), [memories, edges], [first, second]) =
-        (&args.colocate, &files[..], inputs)
+    let files = Named::all(&args.named());
+    let kinds = Vec::from_iter(inputs.iter().map(|it| it.source.kind));
+    let (Some(directory), [memories, edges], [Kind::Memories, Kind::Edges]) =
+        (&args.colocate, &files[..], &kinds[..])
     else {
-        return Ok(None);
-    };
-    let Some(sources) = first.memories.take().zip(second.edges.take()) else {
         return Ok(None);
     };
     let range = |partition: &v1::Partition| {
@@ -327,12 +338,19 @@ fn colocated(
             "engram cluster partitions",
         )
     })?;
-    let (creates_ends, lists_relationships) =
-        (sources.1.creates_ends, sources.1.lists_relationships);
-    let written = colocate_sources((&memories.path, &edges.path), sources, &ranges, directory);
-    let written = written.map_err(|error| Failure::usage(error.to_string(), ""))?;
-    first.memories = Some(Source::open(&written.memories)?);
-    let edges = second.edges.insert(Source::open(&written.edges)?);
-    (edges.creates_ends, edges.lists_relationships) = (creates_ends, lists_relationships);
+    let (old, first) = (inputs.remove(1).source, inputs.remove(0));
+    let flags = (old.creates_ends, old.lists_relationships);
+    let written = colocate(
+        (&memories.path, first.source),
+        (&edges.path, old),
+        &ranges,
+        directory,
+    )?;
+    let mut edges = Source::open(&written.edges)?;
+    (edges.creates_ends, edges.lists_relationships) = flags;
+    *inputs = vec![
+        Input::memories(Source::open(&written.memories)?, first.embeddings),
+        Input::edges(edges),
+    ];
     Ok(Some(written))
 }

@@ -1,16 +1,15 @@
 //! What an import says when it has ended.
 
-use serde_json::{Value, json};
+use engram_import_export::bulk::colocate::Colocated;
+use engram_import_export::bulk::load::{Findings, Loaded};
+use engram_import_export::bulk::rejects::Rejects;
+use serde_json::json;
 
 use super::ImportArgs;
-use crate::bulk::colocate::Colocated;
-use crate::bulk::fill::Filled;
-use crate::bulk::load::{Findings, Loaded};
-use crate::bulk::rejects::Rejects;
 use crate::context::ClientArgs;
 use crate::terminal::failure::Failure;
 use crate::terminal::output::Output;
-use crate::terminal::progress::{count_associations, count_memories, counted, rate, thousands};
+use crate::terminal::progress::{counted, rate, thousands};
 use crate::terminal::text::escape;
 
 /// Printed as they arise, and listed in the JSON of the summary.
@@ -33,108 +32,81 @@ impl Warnings {
     }
 }
 
-/// The part of the summary in which a bulk load differs from an import through the log.
-pub(super) struct Counts {
-    json: Value,
-    lines: Vec<String>,
+/// What an import has done.
+#[derive(Default)]
+pub(super) struct Summary {
+    /// Whether it had files of memories, and of associations.
+    pub kinds: [bool; 2],
+    pub loaded: Loaded,
+    pub findings: Findings,
+    /// The records of associations that were left out, if they were compared with the space.
+    pub edges_present: Option<u64>,
+    pub colocated: Option<Colocated>,
 }
 
-impl Counts {
-    pub fn of_import(
-        [has_memories, has_edges]: [bool; 2],
-        loaded: &Loaded,
-        findings: &Findings,
-    ) -> Self {
-        let parts = [
-            (
-                "memories",
-                has_memories,
-                // Created ends have a line of their own, and their time is that of the associations.
-                loaded.memories - findings.ends_created,
-                loaded.memories_time,
-            ),
-            ("associations", has_edges, loaded.edges, loaded.edges_time),
-        ];
-        let asked = parts.into_iter().filter(|(_, asked, ..)| *asked);
-        let lines = asked.map(|(what, _, count, time)| {
-            let (seconds, rate) = (time.as_secs_f64(), rate(count, time));
-            format!("{} {what} in {seconds:.1} s ({rate})", thousands(count))
-        });
-        Self {
-            json: json!({
-                "memories": loaded.memories,
-                "memories_seconds": loaded.memories_time.as_secs_f64(),
-                "edges": loaded.edges,
-                "edges_seconds": loaded.edges_time.as_secs_f64(),
-            }),
-            lines: lines.collect(),
+fn counts(summary: &Summary) -> Vec<String> {
+    let (loaded, [has_memories, has_edges]) = (&summary.loaded, summary.kinds);
+    // Created ends have a line of their own, and their time is that of the associations.
+    let memories = loaded.memories - summary.findings.ends_created;
+    let parts = [
+        ("memories", has_memories, memories, loaded.memories_time),
+        ("associations", has_edges, loaded.edges, loaded.edges_time),
+    ];
+    let asked = parts.into_iter().filter(|(_, asked, ..)| *asked);
+    let mut lines = Vec::from_iter(asked.map(|(what, _, count, time)| {
+        let (seconds, rate) = (time.as_secs_f64(), rate(count, time));
+        format!("{} {what} in {seconds:.1} s ({rate})", thousands(count))
+    }));
+    if let Some(count @ 1..) = summary.edges_present {
+        let count = counted(count, "association was", "associations were");
+        lines.push(format!(
+            "{count} in the space already, with the same properties"
+        ));
+    }
+    lines
+}
+
+fn warn_of_gaps(args: &ImportArgs, findings: &Findings, warnings: &mut Warnings) {
+    // An export may well have gaps and empty files.
+    if args.from.is_none() {
+        warnings.add(findings.gaps.warnings());
+        // An empty input is often a failed command before the pipe.
+        for file in &findings.empty_files {
+            warnings.output.warn(&format!("{file} has no records"));
         }
     }
-
-    /// The records of associations that were left out.
-    pub fn add_present(&mut self, count: u64) {
-        self.json["edges_present"] = json!(count);
-        if count > 0 {
-            let count = counted(count, "association was", "associations were");
-            self.lines.push(format!(
-                "{count} in the space already, with the same properties"
-            ));
-        }
-    }
-
-    pub fn with_warnings(
-        mut self,
-        args: &ImportArgs,
-        findings: &Findings,
-        mut warnings: Warnings,
-    ) -> Self {
-        // An export may well have gaps and empty files.
-        if args.from.is_none() {
-            warnings.add(findings.gaps.warnings());
-            // An empty input is often a failed command before the pipe.
-            for file in &findings.empty_files {
-                warnings.output.warn(&format!("{file} has no records"));
-            }
-        }
-        if findings.untimed > 0 {
-            let count = counted(findings.untimed, "record has", "records have");
-            warnings.add([format!(
-                "{count} no timestamp that --keep-times could keep, so it is the current time"
-            )]);
-        }
-        self.json["warnings"] = json!(warnings.all);
-        self
-    }
-
-    pub fn of_bulk_load(filled: &Filled) -> Self {
-        let stored = filled.memories + filled.edges;
-        Self {
-            json: json!({
-                "memories": filled.memories,
-                "edges": filled.edges,
-                "seconds": filled.time.as_secs_f64(),
-                "reading_seconds": filled.reading_time.as_secs_f64(),
-            }),
-            lines: vec![format!(
-                "{} and {} in {:.1} s ({})",
-                count_memories(filled.memories),
-                count_associations(filled.edges),
-                filled.time.as_secs_f64(),
-                rate(stored, filled.time),
-            )],
-        }
+    if findings.untimed > 0 {
+        let count = counted(findings.untimed, "record has", "records have");
+        warnings.add([format!(
+            "{count} no timestamp that --keep-times could keep, so it is the current time"
+        )]);
     }
 }
 
 pub(super) fn report(
     args: &ImportArgs,
     client_args: &ClientArgs,
-    counts: Counts,
-    findings: &Findings,
+    summary: &Summary,
+    mut warnings: Warnings,
     rejects: &Rejects,
-    colocated: Option<&Colocated>,
 ) -> Result<(), Failure> {
-    let (mut value, mut lines) = (counts.json, counts.lines);
+    let (loaded, findings, colocated) = (
+        &summary.loaded,
+        &summary.findings,
+        summary.colocated.as_ref(),
+    );
+    warn_of_gaps(args, findings, &mut warnings);
+    warn_of_unsearched(args, client_args, findings);
+    let mut value = json!({
+        "memories": loaded.memories,
+        "memories_seconds": loaded.memories_time.as_secs_f64(),
+        "edges": loaded.edges,
+        "edges_seconds": loaded.edges_time.as_secs_f64(),
+    });
+    if let Some(count) = summary.edges_present {
+        value["edges_present"] = json!(count);
+    }
+    value["warnings"] = json!(warnings.all);
     let is_checked = findings.ends.unchecked.is_none();
     value["space"] = json!(args.space);
     value["rejected"] = json!(rejects.count());
@@ -150,6 +122,7 @@ pub(super) fn report(
     value["present"] = json!(findings.present);
     value["timestamps_ignored"] = json!(findings.dropped_times);
     value["ends_created"] = json!(findings.ends_created);
+    let mut lines = counts(summary);
     lines.extend(remarks(args, findings));
     lines.push(refusals(rejects));
     lines.extend(colocated.map(placement));
@@ -224,7 +197,7 @@ pub(super) fn refusals(rejects: &Rejects) -> String {
     )
 }
 
-pub(super) fn warn_of_unsearched(args: &ImportArgs, client_args: &ClientArgs, findings: &Findings) {
+fn warn_of_unsearched(args: &ImportArgs, client_args: &ClientArgs, findings: &Findings) {
     if findings.truncated > 0 {
         let count = counted(findings.truncated, "memory is", "memories are");
         client_args.output.warn(&format!(

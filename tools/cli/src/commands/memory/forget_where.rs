@@ -1,14 +1,14 @@
 //! `engram forget --filter`.
 
 use clap::Args;
+use engram_backup::restore::Restoring;
 use engram_client::{Outcome, SpaceClient, types as v1};
 use engram_types::filter::Filter;
 use engram_types::scope::{Scope, split_space};
 use serde_json::json;
 
 use super::ForgetArgs;
-use super::purge_wait::{Purge, PurgeWaitArgs};
-use crate::commands::backup::restoring::Restoring;
+use super::purge_wait::Purge;
 use crate::commands::list::memory_table;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
@@ -17,7 +17,6 @@ use crate::terminal::failure::{Exit, Failure};
 const SAMPLE: u32 = 10;
 
 #[derive(Clone, Debug, Default, Args)]
-#[non_exhaustive]
 pub struct FilterArgs {
     /// Remove all memories that match this filter, instead of one by id; requires --yes or --dry-run
     #[arg(long, value_name = "EXPR", group = "many", conflicts_with_all = ["id", "expected_version"],
@@ -32,9 +31,6 @@ pub struct FilterArgs {
     /// Show what matches, and remove nothing
     #[arg(long, requires = "many", conflicts_with = "id")]
     pub dry_run: bool,
-    // Of both forms; `ForgetArgs` was released, and can gain no field.
-    #[command(flatten)]
-    pub(super) waiting: PurgeWaitArgs,
 }
 
 impl FilterArgs {

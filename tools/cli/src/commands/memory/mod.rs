@@ -12,16 +12,13 @@ use serde_json::{Value, json};
 use self::purge_wait::Purge;
 use super::file::add_reference;
 use crate::context::ClientArgs;
-use crate::formats::jsonl::{Embeddings, MemoryLine};
-pub use crate::options::compound::split_number;
-use crate::options::compound::{Numbered, Resolver, number};
+use crate::options::compound::{ExactEdgeArgs, Numbered, Resolver};
 use crate::options::ends::{self, EndsArgs};
-use crate::options::fields::{ExpiryArgs, all_properties, parse_property};
-use crate::options::point::AsOfArgs;
-pub use crate::options::reads::consistency;
-use crate::options::vector::{VectorFile, metric_of};
+use crate::options::fields::{ExpiryArgs, PropertyArgs};
+use crate::options::reads::ReadArgs;
+use crate::options::vector::VectorFile;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{brief, decimal, memory_json, table};
+use crate::terminal::output::{brief, decimal, table};
 use crate::terminal::text::escape;
 use engram_seams::time::timestamp;
 
@@ -41,16 +38,8 @@ pub struct RememberArgs {
     /// Label to attach. Repeatable
     #[arg(long = "label", value_name = "LABEL")]
     pub labels: Vec<String>,
-    /// Property; the key ends at the first '=', and the value is JSON if valid, otherwise text.
-    /// Repeatable
-    #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_property)]
-    pub properties: Vec<(String, Value)>,
-    /// Property with a text value; both are taken exactly as given. Repeatable
-    #[arg(long, num_args = 2, value_names = ["KEY", "TEXT"], allow_hyphen_values = true)]
-    pub property_text: Vec<String>,
-    /// Property with a JSON value; the key is taken exactly as given. Repeatable
-    #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
-    pub property_json: Vec<String>,
+    #[command(flatten)]
+    pub properties: PropertyArgs,
     /// Refer to this file of a git clone, in a form that resolves on other machines; it is not read
     #[arg(long, value_name = "PATH")]
     pub file: Option<PathBuf>,
@@ -64,12 +53,8 @@ pub struct RememberArgs {
     /// --weighted-edge, which never split an argument.
     #[arg(long = "edge", value_name = "RELATION:TO[=WEIGHT]", value_parser = parse_edge)]
     pub edges: Vec<(String, String)>,
-    /// Association of weight 1, with relation and id taken exactly as given. Repeatable
-    #[arg(long, num_args = 2, value_names = ["RELATION", "ID"], allow_hyphen_values = true)]
-    pub edge_to: Vec<String>,
-    /// As --edge-to, with a weight in [0, 1]. Repeatable
-    #[arg(long, num_args = 3, value_names = ["RELATION", "ID", "WEIGHT"], allow_hyphen_values = true)]
-    pub weighted_edge: Vec<String>,
+    #[command(flatten)]
+    pub exact_edges: ExactEdgeArgs,
     #[command(flatten)]
     pub ends: EndsArgs,
     #[command(flatten)]
@@ -89,11 +74,8 @@ pub struct GetArgs {
     /// Include the embedding (with --output json)
     #[arg(long)]
     pub with_embedding: bool,
-    /// Read from any replica; the result may be out of date
-    #[arg(long)]
-    pub stale: bool,
     #[command(flatten)]
-    pub past: AsOfArgs,
+    pub read: ReadArgs,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -116,6 +98,8 @@ pub struct ForgetArgs {
     /// `engram space describe` shows when the purge is complete
     #[arg(long)]
     pub purge: bool,
+    #[command(flatten)]
+    waiting: purge_wait::PurgeWaitArgs,
 }
 
 fn parse_edge(text: &str) -> Result<(String, String), String> {
@@ -135,17 +119,6 @@ fn out_edge(relation: &str, to: &str, weight: Option<f64>) -> v1::OutEdge {
 }
 
 impl RememberArgs {
-    /// The edges of `--edge-to` and `--weighted-edge`.
-    fn exact_edges(&self) -> Result<Vec<v1::OutEdge>, Failure> {
-        let plain = self.edge_to.chunks_exact(2);
-        let plain = plain.map(|words| Ok(out_edge(&words[0], &words[1], None)));
-        let weighted = self.weighted_edge.chunks_exact(3).map(|words| {
-            let weight = number("--weighted-edge", &words[2])?;
-            Ok(out_edge(&words[0], &words[1], Some(weight)))
-        });
-        plain.chain(weighted).collect()
-    }
-
     /// The targets of `--edge`, before any lookup. The memory's own id counts as existing.
     fn targets(&self) -> Vec<Numbered> {
         let target = |(_, text): &(String, String)| {
@@ -171,42 +144,20 @@ pub(crate) fn report_truncated(truncated: bool, value: &mut Value, client_args: 
 
 pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
-    let exact_edges = args.exact_edges()?;
-    let mut properties =
-        all_properties(&args.properties, &args.property_text, &args.property_json)?;
+    let exact_edges = args.exact_edges.read(out_edge)?;
+    let mut properties = args.properties.read()?;
     add_reference(&mut properties, args.file.as_deref())?;
-    let line = MemoryLine {
-        // An empty id is filled in by the client; for the check it has to be one.
-        id: if args.id.is_empty() {
-            "-".to_owned()
-        } else {
-            args.id.clone()
-        },
+    let embedding = args.vector_file.as_ref().map(VectorFile::read);
+    let memory = v1::Memory {
+        id: args.id.clone(),
         content: args.content.clone(),
+        embedding: embedding.transpose()?.unwrap_or_default(),
         labels: args.labels.clone(),
-        properties,
+        properties: (properties.into_iter().map(|(key, it)| (key, it.into()))).collect(),
         expires_at_millis: args.expiry.millis(),
         confidence: args.confidence,
         ..Default::default()
     };
-    let row = args
-        .vector_file
-        .as_ref()
-        .map(VectorFile::read)
-        .transpose()?;
-    let space = client
-        .describe_space(&args.space)
-        .await?
-        .space
-        .unwrap_or_default();
-    let embeddings = Embeddings {
-        dimension: space.dimension,
-        metric: metric_of(space.metric()),
-    };
-    let checked = line.into_memory(row, embeddings);
-    let mut memory =
-        checked.map_err(|bad| Failure::new(Exit::Refused, bad.reason, "engram remember --help"))?;
-    memory.id.clone_from(&args.id);
     let resolver = Resolver {
         client: &client,
         args: client_args,
@@ -254,16 +205,14 @@ pub async fn get(args: &GetArgs, client_args: &ClientArgs) -> Result<Exit, Failu
     let request = v1::GetRequest {
         ids: args.ids.clone(),
         with_embedding: args.with_embedding,
-        consistency: consistency(args.stale),
+        consistency: args.read.consistency(),
         ..Default::default()
     };
-    let space = args.past.space(&client_args.connect()?, &args.space)?;
+    let space = args.read.past.space(&client_args.connect()?, &args.space)?;
     let answer = space.get_with(request).await?;
-    let value = json!({
-        "memories": answer.memories.iter().map(memory_json).collect::<Vec<_>>(),
-        "missing": answer.missing,
-    });
-    client_args.output.print(&value, || get_text(&answer))?;
+    client_args
+        .output
+        .print(&json!(answer), || get_text(&answer))?;
     Ok(Exit::answer(answer.missing.is_empty()))
 }
 
@@ -311,9 +260,9 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
         ..Default::default()
     };
     let space = client_args.connect()?.space(&args.space);
-    let v1::ForgetAndDetachResponse {
+    let v1::ForgetResponse {
         existed, detached, ..
-    } = space.forget_and_detach(request).await?;
+    } = space.forget_with(request).await?;
     let purge = Purge::of(args, &space).await?;
     let value = json!({ "id": args.id, "existed": existed, "detached": detached, "purging": purge.goes_on() });
     client_args.output.print(&value, || {
@@ -341,27 +290,4 @@ pub fn hit_table(hits: &[v1::Hit]) -> String {
         ]
     });
     table(&[">SCORE", "ID", "CONTENT"], rows)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_are_split_off_only_when_they_are_numbers() {
-        assert_eq!(split_number("dog=0.5"), ("dog".into(), Some(0.5)));
-        assert_eq!(split_number("a=b"), ("a=b".into(), None));
-        assert_eq!(split_number("a=b=1"), ("a=b".into(), Some(1.0)));
-    }
-
-    #[test]
-    fn property_values_are_json_or_text() {
-        assert_eq!(parse_property("a=1"), Ok(("a".into(), json!(1))));
-        assert_eq!(parse_property("a=[\"x\"]"), Ok(("a".into(), json!(["x"]))));
-        assert_eq!(
-            parse_property("a=plain text"),
-            Ok(("a".into(), json!("plain text")))
-        );
-        assert!(parse_property("a").is_err());
-    }
 }

@@ -34,7 +34,7 @@ pub(super) enum Purge {
 impl Purge {
     /// Waits, if the command asks for it.
     pub async fn of(args: &ForgetArgs, space: &SpaceClient) -> Result<Self, Failure> {
-        let PurgeWaitArgs { wait, wait_limit } = args.by_filter.waiting;
+        let PurgeWaitArgs { wait, wait_limit } = args.waiting;
         if !wait {
             return Ok(if args.purge {
                 Self::Started

@@ -3,9 +3,9 @@
 use engram_client::{Error, ErrorKind, Outcome};
 use unicode_width::UnicodeWidthStr as _;
 
-use super::print::Format;
 use super::script::{Entry, Script};
 use crate::terminal::failure::Failure;
+use crate::terminal::output::Output;
 use crate::terminal::text::escape;
 
 /// Characters that are shown on each side of a mistake.
@@ -34,7 +34,7 @@ pub(super) fn located(
     mut failure: Failure,
     script: Script<'_>,
     entry: Entry<'_>,
-    format: Format,
+    format: Output,
 ) -> Failure {
     let (inside, reason) = match position_in(&failure.message) {
         // The position is not in the command, but in a statement that was made of it.
@@ -52,7 +52,7 @@ pub(super) fn located(
     };
     let file = script.name.map(|it| format!("{it}, ")).unwrap_or_default();
     failure.message = format!("{file}{place}{reason}");
-    if inside.is_some() && format != Format::Json && failure.outcome != Some(Outcome::Unknown) {
+    if inside.is_some() && format != Output::Json && failure.outcome != Some(Outcome::Unknown) {
         let right = after.lines().next().unwrap_or_default();
         failure.message = format!("{}\n{}", escape(&failure.message), excerpt(left, right));
         // Only a failure without an outcome is printed on several lines.
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     /// The message of an error in the last statement.
-    fn message(name: Option<&str>, text: &str, error: &str, format: Format) -> String {
+    fn message(name: Option<&str>, text: &str, error: &str, format: Output) -> String {
         let script = Script::new(name, text);
         let entry = script.entries().last().unwrap();
         located(Failure::usage(error, ""), script, entry, format).message
@@ -104,18 +104,18 @@ mod tests {
     #[test]
     fn a_position_counts_from_the_start_of_the_file() {
         let text = "RETURN 1;\nRETURN 2; RETURN )\n  AS )";
-        let shown = |error| message(Some("f"), text, error, Format::Json);
+        let shown = |error| message(Some("f"), text, error, Output::Json);
         assert_eq!(shown("line 1, column 8: no"), "f, line 2, column 18: no");
         assert_eq!(shown("line 2, column 6: no"), "f, line 3, column 6: no");
         assert_eq!(shown("line 9, column 0: no"), "f, line 3, column 7: no");
         assert_eq!(shown("no"), "f, line 2: no");
-        assert_eq!(message(None, "RETURN 1;", "no", Format::Table), "no");
+        assert_eq!(message(None, "RETURN 1;", "no", Output::Table), "no");
     }
 
     #[test]
     fn the_caret_is_under_the_mistake_also_after_wide_and_control_characters() {
         let text = "RETURN\t'日\x1b' )";
-        let shown = message(None, text, "line 1, column 13: no", Format::Table);
+        let shown = message(None, text, "line 1, column 13: no", Output::Table);
         let caret = format!("{}^", " ".repeat(18));
         let expected = ["line 1, column 13: no", r"RETURN '日\u{1b}' )", &caret];
         assert_eq!(Vec::from_iter(shown.lines()), expected);

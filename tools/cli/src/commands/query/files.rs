@@ -12,8 +12,8 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 use serde_json::json;
 
-use crate::formats::decode::{Charset, Encoding, gunzipped};
 use crate::terminal::failure::Failure;
+use engram_import_export::formats::decode::{Charset, Encoding, gunzipped};
 
 /// The parameter from which a node takes them.
 pub(super) const PARAMETER: &str = "engram.files";

@@ -15,25 +15,24 @@ use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
-use clap::{Arg, ArgMatches, Args};
+use clap::{Arg, Args};
 
 use self::parameters::Parameter;
-use self::print::Format;
 use self::script::Script;
 use self::session::Session;
 use crate::context::ClientArgs;
-use crate::formats::decode::{Charset, Encoding, Reader, encoding_named, gunzipped, invalid};
-use crate::formats::source::{is_stdin, name_of};
-use crate::options::point::AsOfArgs;
+use crate::options::reads::ReadArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::Output;
+use engram_import_export::formats::decode::{
+    Charset, Encoding, Reader, encoding_named, gunzipped, invalid,
+};
+use engram_import_export::formats::stream::{is_stdin, name_of};
 
 /// A file of statements or of parameters, after decompression.
 const SCRIPT_BYTES_MAX: u64 = 256 << 20;
-const CSV: &str = "csv";
 
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
 pub struct QueryArgs {
     /// Name of the space
     space: String,
@@ -61,18 +60,16 @@ pub struct QueryArgs {
     /// Refuse a statement that can write
     #[arg(long)]
     read_only: bool,
-    /// Read from any replica; the result may be out of date
-    #[arg(long)]
-    stale: bool,
     #[command(flatten)]
-    past: AsOfArgs,
+    read: ReadArgs,
 }
 
-/// Adds `csv` to `--output`. [`Output`] is released and cannot grow, so [`format_of`] reads the matches.
+/// Adds `csv` to `--output`.
 pub(super) fn with_csv(output: Arg) -> Arg {
-    let formats = PossibleValuesParser::new(["table", CSV, "json"]);
+    let formats = PossibleValuesParser::new(["table", "csv", "json"]);
     output.value_parser(formats.map(|name| match name.as_str() {
         "json" => Output::Json,
+        "csv" => Output::Csv,
         _ => Output::Table,
     }))
 }
@@ -82,25 +79,11 @@ pub(super) fn with_long_default(deadline: Arg) -> Arg {
     deadline.default_value("60s")
 }
 
-fn format_of(output: Output, matches: Option<&ArgMatches>) -> Format {
-    let word = matches.and_then(|it| it.get_raw("output")?.next());
-    match output {
-        Output::Json => Format::Json,
-        _ if word.is_some_and(|it| it == CSV) => Format::Csv,
-        _ => Format::Table,
-    }
-}
-
-pub(super) async fn run(
-    args: &QueryArgs,
-    matches: Option<&ArgMatches>,
-    client_args: &ClientArgs,
-) -> Result<Exit, Failure> {
+pub(super) async fn run(args: &QueryArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let parameters = parameters::of(args)?;
     let (input, files) = (input(args)?, files::Files::read(&args.csv, args.encoding)?);
-    let space = (args.past.fixed(&client_args.connect()?, &args.space)).await?;
-    let format = format_of(client_args.output, matches);
-    let mut session = Session::new(space, args, (parameters, files), format);
+    let space = (args.read.past.fixed(&client_args.connect()?, &args.space)).await?;
+    let mut session = Session::new(space, args, (parameters, files), client_args.output);
     if args.transaction {
         session.begin().await?;
     }

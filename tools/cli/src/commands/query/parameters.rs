@@ -6,9 +6,9 @@ use engram_client::types as v1;
 use serde_json::Value;
 
 use super::{QueryArgs, read_text};
-use crate::formats::record::check_exact;
-use crate::formats::source::name_of;
 use crate::terminal::failure::Failure;
+use engram_import_export::formats::record::check_exact;
+use engram_import_export::formats::stream::name_of;
 
 pub(super) type Parameter = (String, v1::Value);
 pub(super) type Parameters = BTreeMap<String, v1::Value>;

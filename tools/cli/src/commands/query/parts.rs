@@ -6,17 +6,17 @@ use engram_client::{Error, QueryStream, types as v1};
 use serde_json::Value;
 use unicode_width::UnicodeWidthStr as _;
 
-use super::print::{Format, heading, json, plain_rows, remarks, row_count, shown};
-use crate::formats::csv_text;
+use super::print::{self, heading, json, plain_rows, remarks, row_count, shown};
 use crate::terminal::failure::Failure;
-use crate::terminal::output::note;
+use crate::terminal::output::{Output, note};
+use engram_import_export::formats::csv_text;
 
 /// So many parts are joined before anything is printed. They decide the widths of a table's columns.
 const JOINED_PARTS: usize = 8;
 
 /// `failure` words an error of the statement. `must_finish`: the result is read to its end even if the output is closed.
 pub(super) async fn print(
-    format: Format,
+    format: Output,
     mut stream: QueryStream,
     failure: fn(Error) -> Failure,
     must_finish: bool,
@@ -24,13 +24,13 @@ pub(super) async fn print(
     let mut part = v1::QueryResponse::default();
     for _ in 0..JOINED_PARTS {
         let Some(next) = stream.next().await.map_err(failure)? else {
-            return format.print(&part);
+            return print::print(format, &part);
         };
         part.columns.extend(next.columns);
         part.rows.extend(next.rows);
         (part.changes, part.plan) = (next.changes, next.plan);
     }
-    let (mut printer, output) = (Printer::new(format, &part), format.output());
+    let (mut printer, output) = (Printer::new(format, &part), format);
     let mut is_read = true;
     loop {
         is_read = is_read && output.piece(&printer.rows(&part)?)?;
@@ -43,7 +43,7 @@ pub(super) async fn print(
             Ok(Some(next)) => part = next,
             Ok(None) => return printer.finish(part),
             Err(error) => {
-                if format == Format::Json {
+                if format == Output::Json {
                     output.piece("\n")?;
                 }
                 return Err(failure(error));
@@ -53,7 +53,7 @@ pub(super) async fn print(
 }
 
 struct Printer {
-    format: Format,
+    format: Output,
     /// Of a table. A column widens when a later part needs it.
     columns: Vec<Column>,
     has_begun: bool,
@@ -68,7 +68,7 @@ struct Column {
 }
 
 impl Printer {
-    fn new(format: Format, first: &v1::QueryResponse) -> Self {
+    fn new(format: Output, first: &v1::QueryResponse) -> Self {
         let columns = (0..first.columns.len()).map(|at| {
             let marked = heading(first, at);
             let heading = marked.trim_start_matches('>').to_owned();
@@ -91,9 +91,9 @@ impl Printer {
     fn rows(&mut self, part: &v1::QueryResponse) -> Result<String, Failure> {
         let is_first = !std::mem::replace(&mut self.has_begun, true);
         let text = match self.format {
-            Format::Csv => csv_text(is_first.then_some(&part.columns[..]), &mut plain_rows(part))?,
-            Format::Json => self.json_rows(part, is_first),
-            Format::Table => self.table_rows(part, is_first),
+            Output::Csv => csv_text(is_first.then_some(&part.columns[..]), &mut plain_rows(part))?,
+            Output::Json => self.json_rows(part, is_first),
+            Output::Table | Output::Dot => self.table_rows(part, is_first),
         };
         self.count += part.rows.len();
         Ok(text)
@@ -138,22 +138,22 @@ impl Printer {
     fn finish(self, mut last: v1::QueryResponse) -> Result<(), Failure> {
         last.rows.clear();
         let text = match self.format {
-            Format::Csv => {
+            Output::Csv => {
                 remarks(&last).for_each(|remark| note(&remark));
                 return Ok(());
             }
-            Format::Json => {
+            Output::Json => {
                 let summary = json(&last);
                 let members = ["changes", "plan"]
                     .map(|key| summary.get(key).map(|it| format!(r#","{key}":{it}"#)));
                 format!("]{}}}\n", String::from_iter(members.into_iter().flatten()))
             }
-            Format::Table => {
+            Output::Table | Output::Dot => {
                 let lines = [row_count(self.count, self.is_cut)].into_iter();
                 Vec::from_iter(lines.chain(remarks(&last))).join("\n") + "\n"
             }
         };
-        self.format.output().piece(&text).map(drop)
+        self.format.piece(&text).map(drop)
     }
 }
 
@@ -173,7 +173,7 @@ mod tests {
             }],
             ..Default::default()
         };
-        let mut printer = Printer::new(Format::Table, &part(1, "a"));
+        let mut printer = Printer::new(Output::Table, &part(1, "a"));
         let whole = table(&[">number", "text"], [vec!["1".into(), "a".into()]]);
         assert_eq!(printer.rows(&part(1, "a")).unwrap(), whole + "\n");
         assert_eq!(printer.rows(&part(1_234_567, "b")).unwrap(), "1234567  b\n");

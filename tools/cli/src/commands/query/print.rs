@@ -5,48 +5,31 @@ use engram_client::{plain_json, types as v1};
 use serde_json::{Value, json};
 
 use super::cells::cell;
-use crate::formats::csv_text;
 use crate::terminal::failure::Failure;
 use crate::terminal::output::{Output, line, note, shorten, table, verbatim};
 use crate::terminal::text::escape;
+use engram_import_export::formats::csv_text;
 
 /// Characters of a value in a table. Every row is as wide as the widest.
 const CELL_CHARACTERS_MAX: usize = 400;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
-    Table,
-    Csv,
-    /// One line for each statement.
-    Json,
-}
-
-impl Format {
-    pub fn print(self, result: &v1::QueryResponse) -> Result<(), Failure> {
-        match self {
-            Self::Json => Output::Json.stream(&[json(result).to_string()]).map(drop),
-            Self::Table => {
-                let parts = Vec::from_iter(row_table(result).into_iter().chain(remarks(result)));
-                match parts.is_empty() {
-                    true => line("no rows, no changes"),
-                    false => line(&parts.join("\n")),
-                }
-            }
-            Self::Csv => {
-                if !result.columns.is_empty() {
-                    verbatim(&csv_text(Some(&result.columns), &mut plain_rows(result))?)?;
-                }
-                remarks(result).for_each(|remark| note(&remark));
-                Ok(())
+/// With JSON, each statement prints one line.
+pub(super) fn print(output: Output, result: &v1::QueryResponse) -> Result<(), Failure> {
+    match output {
+        Output::Json => Output::Json.stream(&[json(result).to_string()]).map(drop),
+        Output::Table | Output::Dot => {
+            let parts = Vec::from_iter(row_table(result).into_iter().chain(remarks(result)));
+            match parts.is_empty() {
+                true => line("no rows, no changes"),
+                false => line(&parts.join("\n")),
             }
         }
-    }
-
-    /// How errors are printed.
-    pub fn output(self) -> Output {
-        match self {
-            Self::Json => Output::Json,
-            Self::Table | Self::Csv => Output::Table,
+        Output::Csv => {
+            if !result.columns.is_empty() {
+                verbatim(&csv_text(Some(&result.columns), &mut plain_rows(result))?)?;
+            }
+            remarks(result).for_each(|remark| note(&remark));
+            Ok(())
         }
     }
 }
@@ -68,16 +51,7 @@ pub(super) fn json(result: &v1::QueryResponse) -> Value {
         value["changes"] = json!(result.changes);
     }
     if !result.plan.is_empty() {
-        let operator = |it: &v1::PlanOperator| {
-            json!({
-                "depth": it.depth,
-                "name": it.name,
-                "details": it.details,
-                "estimated_rows": it.estimated_rows,
-                "rows": it.rows,
-            })
-        };
-        value["plan"] = result.plan.iter().map(operator).collect();
+        value["plan"] = json!(result.plan);
     }
     value
 }

@@ -7,11 +7,10 @@ use engram_client::{Error, Query, SpaceClient, Transaction, types as v1};
 use super::errors::{failure, located};
 use super::files::{self, Files};
 use super::parameters::{self, Parameters};
-use super::print::Format;
 use super::script::{Entry, Script};
 use super::{QueryArgs, cells, parts};
 use crate::terminal::failure::Failure;
-use crate::terminal::output::note;
+use crate::terminal::output::{Output, note};
 
 const HELP: &str = "\
 End a statement with a semicolon. Ctrl-C cancels it. A command ends with its line:
@@ -30,7 +29,7 @@ pub(super) struct Session {
     files: Files,
     is_read_only: bool,
     is_stale: bool,
-    pub format: Format,
+    pub format: Output,
     state: State,
 }
 
@@ -47,14 +46,14 @@ impl Session {
         space: SpaceClient,
         args: &QueryArgs,
         (parameters, files): (Parameters, Files),
-        format: Format,
+        format: Output,
     ) -> Self {
         Self {
             space,
             parameters,
             files,
             is_read_only: args.read_only,
-            is_stale: args.stale,
+            is_stale: args.read.stale,
             format,
             state: State::Idle,
         }

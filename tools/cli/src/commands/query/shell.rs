@@ -64,7 +64,7 @@ pub(super) async fn run(session: &mut Session) -> Result<(), Failure> {
         drop(editor.add_history_entry(input.trim_end()));
         if let Some(Err(error)) = history.as_ref().map(|path| save(&mut editor, path)) {
             let warning = format!("the history cannot be saved: {error}");
-            session.format.output().warn(&warning);
+            session.format.warn(&warning);
             history = None;
         }
         if run_input(session, &input).await?.is_break() {
@@ -86,7 +86,7 @@ async fn run_input(session: &mut Session, input: &str) -> Result<ControlFlow<()>
     };
     match ended {
         Some(Ok(flow)) => return Ok(flow),
-        Some(Err(failure)) => session.format.output().fail(&failure),
+        Some(Err(failure)) => session.format.fail(&failure),
         None if session.is_in_transaction() => note("\ncancelled; :rollback ends the transaction"),
         None => note("\ncancelled; a write that was already committing may have been applied"),
     }

@@ -1,7 +1,6 @@
 //! `engram space create|list|describe|alter|reembed|drop`.
 
-pub(super) mod ensure;
-pub(super) mod keywords;
+mod keywords;
 mod protection;
 mod reembed;
 mod scaling;
@@ -9,9 +8,8 @@ mod split;
 
 use std::time::Duration;
 
-use clap::parser::ValueSource;
-use clap::{ArgMatches, Args, Subcommand, ValueEnum};
-use engram_client::{Client, SpaceClient, types as v1};
+use clap::{Args, Subcommand, ValueEnum};
+use engram_client::{Client, types as v1};
 use engram_types::scope::split_space;
 use serde_json::json;
 
@@ -19,13 +17,13 @@ use self::reembed::ReembedArgs;
 use super::cluster::operate::Operator;
 use super::cluster::watch::WaitArgs;
 use super::history::retention;
-use super::reindex;
+use super::quota::parse_size;
+use super::reindex::{self, QuantizationArg};
 use crate::context::{ClientArgs, DatabaseUse, parse_half_life};
 use crate::options::period::{parse_period, shown};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{
-    Output, line, metric_name, partition_json, quantization_name, space_json, table,
-    unfinished_restores,
+    Output, line, metric_name, quantization_name, space_json, table, unfinished_restores,
 };
 use crate::terminal::progress::{count_associations, count_memories, counted};
 use crate::terminal::text::{escape, shell_word};
@@ -49,33 +47,7 @@ pub enum SpaceCommand {
         name: String,
     },
     /// Change the replicas, partitions, history or refractory period of a space, or give it a keyword index
-    #[command(args = scaling::args(), args = protection::args())]
-    Alter {
-        /// Name of the space
-        name: String,
-        /// Number of replicas of each partition
-        #[arg(long, required_unless_present_any = ["keywords", "history", "partitions", "refractory", "read_replicas", "split_at", "protect", "unprotect"])]
-        replicas: Option<u32>,
-        /// Split the space into this many partitions while it serves; Ctrl-C only ends the wait
-        #[arg(long, conflicts_with_all = ["replicas", "keywords", "history", "on_interrupt"])]
-        partitions: Option<u32>,
-        /// Build a keyword index, which `add` and `search` need, or move it to the newest analyser
-        #[arg(long, conflicts_with_all = ["replicas", "dry_run", "on_interrupt"])]
-        keywords: bool,
-        /// How long changes are kept: a duration such as 24h, forever, or off
-        #[arg(long, value_name = "TIME", value_parser = retention::parse,
-              conflicts_with_all = ["replicas", "keywords", "dry_run", "on_interrupt"])]
-        history: Option<i64>,
-        /// How long a memory that fired in a spread does not fire again: a duration such as 30s, or off
-        #[arg(long, value_name = "TIME", value_parser = parse_period,
-              conflicts_with_all = ["replicas", "partitions", "keywords", "history", "dry_run", "on_interrupt"])]
-        refractory: Option<u64>,
-        /// Show the planned moves without starting them
-        #[arg(long)]
-        dry_run: bool,
-        #[command(flatten)]
-        wait: WaitArgs,
-    },
+    Alter(AlterArgs),
     /// Change the embedder of a space, or give it one
     ///
     /// The cluster embeds every content again in the background, and the old vectors answer until the
@@ -89,6 +61,55 @@ pub enum SpaceCommand {
         #[arg(long)]
         yes: bool,
     },
+}
+
+const OTHER_CHANGES: [&str; 6] = [
+    "replicas",
+    "partitions",
+    "keywords",
+    "history",
+    "refractory",
+    "dry_run",
+];
+
+#[derive(Clone, Debug, Args)]
+pub struct AlterArgs {
+    /// Name of the space
+    name: String,
+    /// Number of replicas of each partition
+    #[arg(long, required_unless_present_any = ["keywords", "history", "partitions", "refractory", "read_replicas", "split_at", "protect", "unprotect"])]
+    replicas: Option<u32>,
+    /// Split the space into this many partitions while it serves; Ctrl-C only ends the wait
+    #[arg(long, conflicts_with_all = ["replicas", "keywords", "history", "on_interrupt"])]
+    partitions: Option<u32>,
+    /// Build a keyword index, which `add` and `search` need, or move it to the newest analyser
+    #[arg(long, conflicts_with_all = ["replicas", "dry_run", "on_interrupt"])]
+    keywords: bool,
+    /// How long changes are kept: a duration such as 24h, forever, or off
+    #[arg(long, value_name = "TIME", value_parser = retention::parse,
+          conflicts_with_all = ["replicas", "keywords", "dry_run", "on_interrupt"])]
+    history: Option<i64>,
+    /// How long a memory that fired in a spread does not fire again: a duration such as 30s, or off
+    #[arg(long, value_name = "TIME", value_parser = parse_period,
+          conflicts_with_all = ["replicas", "partitions", "keywords", "history", "dry_run", "on_interrupt"])]
+    refractory: Option<u64>,
+    /// Replicas of each partition that serve reads and do not vote: a number, or all for every node
+    #[arg(long, value_name = "N", value_parser = scaling::parse_count, conflicts_with_all = OTHER_CHANGES, conflicts_with = "on_interrupt")]
+    read_replicas: Option<u32>,
+    /// Split a partition in two when it exceeds this size, such as 8GiB, or none
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, conflicts_with_all = OTHER_CHANGES, conflicts_with = "on_interrupt")]
+    split_at: Option<u64>,
+    /// Refuse every drop of this space or branch
+    #[arg(long, conflicts_with_all = OTHER_CHANGES, conflicts_with_all = ["read_replicas", "split_at"])]
+    protect: bool,
+    /// Allow a drop again
+    #[arg(long, conflicts_with_all = OTHER_CHANGES, conflicts_with_all = ["read_replicas", "split_at", "protect"])]
+    unprotect: bool,
+    /// Show the planned moves without starting them
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -105,27 +126,6 @@ impl From<MetricArg> for v1::Metric {
             MetricArg::Cosine => Self::Cosine,
             MetricArg::Dot => Self::Dot,
             MetricArg::L2 => Self::L2,
-        }
-    }
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum QuantizationArg {
-    /// Search on full-precision embeddings
-    #[default]
-    None,
-    /// Search on 8-bit codes, then rescore the candidates at full precision
-    Int8,
-    /// Like int8, but keep the full-precision embeddings only on disk
-    Int8OnDisk,
-}
-
-impl From<QuantizationArg> for v1::Quantization {
-    fn from(quantization: QuantizationArg) -> Self {
-        match quantization {
-            QuantizationArg::None => Self::Unspecified,
-            QuantizationArg::Int8 => Self::Int8,
-            QuantizationArg::Int8OnDisk => Self::Int8OnDisk,
         }
     }
 }
@@ -174,9 +174,9 @@ pub struct CreateArgs {
     /// Search effort used to build the HNSW index [default: 200]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub ef_construction: u32,
-    /// Vector quantization used by the index [default: 4-bit codes for cosine from 256 dimensions on, otherwise none]
-    #[arg(long, value_enum, default_value_t, hide_default_value = true)]
-    pub quantization: QuantizationArg,
+    /// What the index holds of each embedding [default: int4 for cosine from 256 dimensions on, otherwise none]
+    #[arg(long, value_enum)]
+    pub quantization: Option<QuantizationArg>,
     /// Half-life of association weights, for example 24h
     #[arg(long, value_name = "TIME", value_parser = parse_half_life)]
     pub half_life: Option<Duration>,
@@ -204,90 +204,22 @@ impl SpaceArgs {
     }
 }
 
-pub async fn run(
+pub(super) async fn run(
     args: &SpaceArgs,
-    client_args: &ClientArgs,
-    seams: &Seams,
-) -> Result<Exit, Failure> {
-    run_parsed(args, None, client_args, seams).await
-}
-
-/// `matches` tell `--quantization none` from the default.
-pub(super) async fn run_parsed(
-    args: &SpaceArgs,
-    matches: Option<&ArgMatches>,
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     match &args.command {
-        SpaceCommand::Alter { name, .. } if let Some(wanted) = protection::wanted(matches) => {
-            return protection::alter((&client.space(name), name), wanted, client_args).await;
-        }
-        SpaceCommand::Alter { name, wait, .. }
-            if let Some(request) = scaling::request_of(matches) =>
-        {
-            return scaling::alter((&client, name), request, wait, client_args, seams).await;
-        }
-        SpaceCommand::Alter {
-            name,
-            partitions: Some(partitions),
-            dry_run,
-            wait,
-            ..
-        } => {
-            let request = v1::SplitSpaceRequest {
-                name: name.clone(),
-                partitions: *partitions,
-                dry_run: *dry_run,
-            };
-            return split::alter(&client, request, wait, client_args, seams).await;
-        }
-        SpaceCommand::Alter {
-            name,
-            refractory: Some(millis),
-            ..
-        } => {
-            let space = client.space(name).set_refractory_period(*millis).await?;
-            let text = || format!("altered space {} ({})", space.name, summary(&space));
-            client_args.output.print(&space_json(&space), text)?;
-        }
-        SpaceCommand::Alter {
-            name,
-            history: Some(millis),
-            ..
-        } => return retention::alter(&client.space(name), *millis, client_args).await,
-        SpaceCommand::Alter {
-            name,
-            replicas: None,
-            wait,
-            ..
-        } => return keywords::alter(&client, name, wait, client_args, seams).await,
-        SpaceCommand::Alter {
-            name,
-            replicas: Some(replicas),
-            dry_run,
-            wait,
-            ..
-        } => {
-            let operator = Operator {
-                client: &client,
-                args: client_args,
-                seams,
-            };
-            return operator.alter(name, *replicas, *dry_run, wait).await;
-        }
+        SpaceCommand::Alter(args) => return alter(args, &client, client_args, seams).await,
         SpaceCommand::Create(create) => {
-            let source = matches.and_then(|it| {
-                it.subcommand_matches("create")?
-                    .value_source("quantization")
-            });
-            let wants_full_precision = source == Some(ValueSource::CommandLine)
-                && create.quantization == QuantizationArg::None
-                && ensure::existing(&client, &create.name).await?.is_none();
+            let is_new = create.quantization.is_some()
+                && engram_backup::settings::existing(&client, &create.name)
+                    .await?
+                    .is_none();
             let space = client.create_space(create.request()).await?;
-            if wants_full_precision {
-                use_full_precision(&client.space(&space.name)).await?;
+            if let Some(quantization) = create.quantization.filter(|_| is_new) {
+                quantization.apply_to_new(&client, &space).await?;
             }
             client_args.output.print(&space_json(&space), || {
                 format!("created space {} ({})", space.name, summary(&space))
@@ -320,12 +252,47 @@ pub(super) async fn run_parsed(
     Ok(Exit::Ok)
 }
 
-/// A request to create a space cannot tell full precision from the default.
-async fn use_full_precision(space: &SpaceClient) -> Result<(), Failure> {
-    if space.describe_index().await?.codes() == v1::Codes::Int4 {
-        space.set_codes(v1::Codes::F32).await?;
+async fn alter(
+    args: &AlterArgs,
+    client: &Client,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let AlterArgs { name, wait, .. } = args;
+    let space = client.space(name);
+    if args.protect || args.unprotect {
+        protection::alter((&space, name), args.protect, client_args).await
+    } else if args.read_replicas.is_some() || args.split_at.is_some() {
+        let request = v1::SetScalingRequest {
+            read_replicas: args.read_replicas,
+            split_bytes: args.split_at,
+            ..Default::default()
+        };
+        scaling::alter((client, name), request, wait, client_args, seams).await
+    } else if let Some(partitions) = args.partitions {
+        let request = v1::SplitSpaceRequest {
+            name: name.clone(),
+            partitions,
+            dry_run: args.dry_run,
+        };
+        split::alter(client, request, wait, client_args, seams).await
+    } else if let Some(millis) = args.refractory {
+        let space = space.set_refractory_period(millis).await?;
+        let text = || format!("altered space {} ({})", space.name, summary(&space));
+        client_args.output.print(&space_json(&space), text)?;
+        Ok(Exit::Ok)
+    } else if let Some(millis) = args.history {
+        retention::alter(&space, millis, client_args).await
+    } else if let Some(replicas) = args.replicas {
+        let operator = Operator {
+            client,
+            args: client_args,
+            seams,
+        };
+        operator.alter(name, replicas, args.dry_run, wait).await
+    } else {
+        keywords::alter(client, name, wait, client_args, seams).await
     }
-    Ok(())
 }
 
 impl CreateArgs {
@@ -339,7 +306,7 @@ impl CreateArgs {
         v1::CreateSpaceRequest {
             m: self.m,
             ef_construction: self.ef_construction,
-            quantization: v1::Quantization::from(self.quantization).into(),
+            quantization: self.quantization.map_or(0, QuantizationArg::in_request),
             decay,
             local_fallback: match self.allow_local_fallback {
                 true => v1::LocalFallback::Allowed.into(),
@@ -491,7 +458,7 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
         true => client.space(name).protection().await.ok(),
         false => None,
     };
-    let history_text = match protection.is_some_and(|it| it.is_protected) {
+    let history_text = match protection.as_ref().is_some_and(|it| it.is_protected) {
         true => format!("{history_text}\nprotected against a drop"),
         false => history_text,
     };
@@ -508,7 +475,7 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
         "edges": answer.edges,
         "index_bytes": answer.index_bytes,
         "purging": answer.purging,
-        "partitions": answer.partitions.iter().map(partition_json).collect::<Vec<_>>(),
+        "partitions": answer.partitions,
     });
     args.output.print(&value, || {
         let memories = count_memories(answer.memories);

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::json_with;
 use crate::terminal::progress::{Progress, thousands};
 use crate::terminal::text::{escape, shell_word};
 
@@ -65,17 +66,7 @@ pub async fn run(
         args.check(&progress)?;
     }
     let state = state_name(progress.state());
-    let value = json!({
-        "space": args.name,
-        "state": state,
-        "embedder": progress.embedder,
-        "embedding_model": progress.embedding_model,
-        "dimension": progress.dimension,
-        "target": progress.target,
-        "embedded": progress.embedded,
-        "total": progress.total,
-        "failure": progress.failure,
-    });
+    let value = json_with(&progress, json!({ "space": args.name, "state": state }));
     (client_args.output).print(&value, || summary(&args.name, &progress))?;
     Ok(Exit::Ok)
 }

@@ -1,15 +1,12 @@
-//! `engram space alter --read-replicas` and `--split-at`. The released `SpaceCommand::Alter` can gain no field, so they
-//! are read from the matches.
+//! `engram space alter --read-replicas` and `--split-at`.
 
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches};
 use engram_client::{Client, SpaceClient, types as v1};
 use engram_seams::Seams;
 use serde_json::{Value, json};
 
 use crate::commands::cluster::watch::WaitArgs;
-use crate::commands::quota::parse_size;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::thousands;
@@ -18,41 +15,11 @@ use crate::terminal::text::shell_word;
 const POLL: Duration = Duration::from_millis(200);
 const ALL: u32 = u32::MAX;
 
-pub(super) fn args() -> [Arg; 2] {
-    let count = |text: &str| match text {
+pub(super) fn parse_count(text: &str) -> Result<u32, &'static str> {
+    match text {
         "all" => Ok(ALL),
         _ => text.parse().map_err(|_| "expected a whole number, or all"),
-    };
-    let readers = Arg::new("read_replicas")
-        .long("read-replicas")
-        .value_name("N")
-        .value_parser(count)
-        .help("Replicas of each partition that serve reads and do not vote: a number, or all for every node");
-    let size = Arg::new("split_at")
-        .long("split-at")
-        .value_name("SIZE")
-        .value_parser(parse_size)
-        .help("Split a partition in two when it exceeds this size, such as 8GiB, or none");
-    let others = [
-        "replicas",
-        "partitions",
-        "keywords",
-        "history",
-        "refractory",
-        "dry_run",
-        "on_interrupt",
-    ];
-    [readers, size].map(|arg| arg.conflicts_with_all(others))
-}
-
-pub(super) fn request_of(matches: Option<&ArgMatches>) -> Option<v1::SetScalingRequest> {
-    let alter = matches?.subcommand_matches("alter")?;
-    let request = v1::SetScalingRequest {
-        read_replicas: alter.get_one("read_replicas").copied(),
-        split_bytes: alter.get_one("split_at").copied(),
-        ..Default::default()
-    };
-    (request != v1::SetScalingRequest::default()).then_some(request)
+    }
 }
 
 /// The read replicas that the living nodes could have, and that do not serve yet.

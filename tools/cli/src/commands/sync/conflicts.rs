@@ -13,7 +13,7 @@ use crate::commands::history::change::{excerpts, side_fields};
 use crate::commands::history::rules::Rules;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{edge_json, memory_json, table};
+use crate::terminal::output::table;
 use crate::terminal::progress::counted;
 use crate::terminal::text::escape;
 
@@ -70,12 +70,7 @@ impl ChoiceArgs {
             let message = "max_conflicts applies to merges, and a sync is never blocked";
             return Err(Failure::usage(message, "a rules file without it"));
         }
-        let mut rules = file.to_api();
-        rules.extend(self.side().map(|choice| v1::MergeRule {
-            field: "*".to_owned(),
-            choice: choice.into(),
-        }));
-        Ok(rules)
+        Ok(file.to_api(self.side()))
     }
 }
 
@@ -125,9 +120,9 @@ pub(super) async fn run(args: &ResolveArgs, client: &ClientArgs) -> Result<Exit,
 
 fn conflict_json(conflict: &SyncConflict) -> Value {
     let side = |side: &ConflictSide| {
-        let mut value = json!({ "memory": side.memory.as_ref().map(memory_json), "device": side.device, "millis": side.millis });
+        let mut value = json!({ "memory": side.memory.as_ref().map(v1::Memory::to_json), "device": side.device, "millis": side.millis });
         if let Some(edge) = &side.edge {
-            value["edge"] = edge_json(edge);
+            value["edge"] = edge.to_json();
         }
         value
     };

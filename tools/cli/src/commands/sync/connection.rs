@@ -32,7 +32,7 @@ pub(super) fn device(space: &str, args: &ClientArgs) -> Result<DeviceSync, Failu
 /// The options for the cluster: those that are given, over those that the device has stored.
 pub(super) fn cluster_args(args: &ClientArgs, stored: &BTreeMap<String, String>) -> ClientArgs {
     let mut args = args.clone();
-    (args.local, args.connector) = (None, None);
+    (args.local, args.database) = (None, None);
     if let Some(endpoints) = stored.get(ENDPOINT).filter(|_| !args.has_endpoint_flag) {
         args.endpoint = endpoints.split(',').map(str::to_owned).collect();
     }

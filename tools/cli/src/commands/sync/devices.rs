@@ -3,7 +3,7 @@
 use clap::Args;
 use engram_client::types as v1;
 use engram_seams::time::timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::connection::{cluster, device};
 use crate::context::ClientArgs;
@@ -34,7 +34,7 @@ pub(super) async fn run(args: &DevicesArgs, client: &ClientArgs) -> Result<Exit,
             .await?;
     }
     let devices = space.devices().await?;
-    let value = json!({ "devices": Value::from_iter(devices.iter().map(device_json)) });
+    let value = json!({ "devices": devices });
     client.output.print(&value, || match devices.is_empty() {
         true => format!("{} has no devices", escape(space.name())),
         false => table(
@@ -59,17 +59,6 @@ fn id_of(named: &str, devices: &[v1::Device]) -> Result<String, Failure> {
             message,
             "the same command without --retire lists their ids",
         )
-    })
-}
-
-fn device_json(device: &v1::Device) -> Value {
-    json!({
-        "id": device.id,
-        "name": device.name,
-        "filter": Some(&device.filter).filter(|it| !it.is_empty()),
-        "registered_millis": device.registered_millis,
-        "seen_millis": device.seen_millis,
-        "retired_millis": Some(device.retired_millis).filter(|it| *it > 0),
     })
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use engram_client::{Error, SyncProgress, SyncReport};
 use engram_seams::signals;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::connection::{cluster, device};
 use crate::context::{ClientArgs, parse_duration};
@@ -66,7 +66,7 @@ pub(super) async fn transfer(
     };
     bars.iter().for_each(|bar| bar.finish_and_clear());
     let report = report.map_err(interrupted)?;
-    client.output.print(&report_json(&report), || {
+    client.output.print(&json!(report), || {
         summary(&report, direction, space).join("\n")
     })?;
     Ok(Exit::answer(
@@ -85,21 +85,6 @@ fn interrupted(error: Error) -> Failure {
             .clone_into(&mut failure.next);
     }
     failure
-}
-
-fn report_json(report: &SyncReport) -> Value {
-    json!({
-        "pushed_memories": report.pushed_memories,
-        "pushed_edges": report.pushed_edges,
-        "stale": report.stale,
-        "pulled_memories": report.pulled_memories,
-        "pulled_edges": report.pulled_edges,
-        "merged": report.merged,
-        "resolved": report.resolved,
-        "conflicts": report.conflicts,
-        "has_new_identity": report.has_new_identity,
-        "duplicates": report.duplicates,
-    })
 }
 
 fn summary(report: &SyncReport, direction: Direction, space: &str) -> Vec<String> {
@@ -180,7 +165,7 @@ pub(super) async fn daemon(args: &DaemonArgs, client: &ClientArgs) -> Result<Exi
                 lasting.conflicts = report.conflicts;
                 lasting.duplicates.clone_from(&report.duplicates);
                 (
-                    report_json(&report),
+                    json!(report),
                     summary(&report, Direction::Both, &args.space).join("; "),
                 )
             }

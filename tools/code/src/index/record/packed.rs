@@ -44,8 +44,8 @@ impl Parts {
                     to: &link.to,
                     relation: link.relation,
                     weight: Some(link.weight),
-                    confidence: None,
                     properties: PackedProperties(&properties),
+                    ..EdgeRow::default()
                 }));
             }
             parts.memories += 1;

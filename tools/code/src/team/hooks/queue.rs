@@ -45,7 +45,6 @@ pub struct Turn {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Activity {
     Idle,
     /// A run is going on, or about to begin.

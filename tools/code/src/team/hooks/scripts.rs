@@ -46,7 +46,6 @@ pub struct Hook {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum HookState {
     Installed,
     Missing,

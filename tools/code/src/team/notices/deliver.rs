@@ -28,7 +28,6 @@ pub trait Post: Send + Sync {
     fn post<'a>(&'a self, url: &'a str, json: String) -> BoxFuture<'a, Result<(), String>>;
 
     /// As [`Self::post`], but also tells whether the webhook asks for a pause.
-    #[doc(hidden)]
     fn attempt<'a>(&'a self, url: &'a str, json: String) -> BoxFuture<'a, Result<(), Refusal>> {
         Box::pin(async move { Ok(self.post(url, json).await?) })
     }
@@ -37,7 +36,6 @@ pub trait Post: Send + Sync {
 /// Why a webhook did not take a notice.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Refusal {
     pub message: String,
     /// When it will take the notice, if it is only busy.

@@ -26,7 +26,6 @@ const TRUSTED_VERSIONS_MAX: usize = 32;
 /// The state of a clone's hooks file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Trust {
     NoFile,
     Trusted,

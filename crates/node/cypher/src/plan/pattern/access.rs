@@ -1,0 +1,393 @@
+//! Writes the operators that bind nodes and relationships: scans, lookups and expansions.
+
+use super::conditions::{Attribute, Condition, Fact};
+use super::emit::Emitter;
+use super::{EdgeKind, Group, collect_choice};
+use crate::error::Result;
+use crate::plan::expression::{Expr, Name, Slot};
+use crate::plan::operator::{
+    Ends, Hop, Lookup, LookupKey, Op, Relation, Repeat, Scan, Seek, Shortest, Target,
+    VariableExpand,
+};
+use crate::plan::{Planner, comma_separated};
+use crate::schema::{DefinitionKind, EntityKind};
+use crate::store::{Relevant, Token};
+
+impl Emitter<'_, '_> {
+    /// The facts about a node whose values are known, each with its place in the node's statistics.
+    pub fn usable_facts(&self, node: usize) -> impl Iterator<Item = (usize, &Fact)> {
+        let seeks = self.statistics.nodes[node].seeks.iter();
+        let facts = seeks.map(|it| &self.pattern.conditions[it.condition].facts[it.fact]);
+        facts
+            .enumerate()
+            .filter(|it| self.can_read(&it.1.value.reads))
+    }
+
+    pub fn scan(&mut self, node: usize) {
+        let slot = self.pattern.nodes[node].slot;
+        let mut facts: Vec<_> = self
+            .usable_facts(node)
+            .map(|it| (it.0, it.1.clone()))
+            .collect();
+        let lookup = facts
+            .iter()
+            .find_map(|it| Some((it.clone(), node_lookup_key(&it.1)?)));
+        let op = if let Some((fact, by)) = lookup {
+            facts = vec![fact];
+            lookup_operator(&facts[0].1, by)
+        } else {
+            let labels = &self.pattern.nodes[node].labels;
+            let mut scan = scan_operator(slot, labels, facts.iter().map(|it| &it.1));
+            if labels.is_empty() && facts.is_empty() {
+                scan.relevant = self.relevant(node);
+            }
+            Op::Scan(scan)
+        };
+        let statistics = &self.statistics.nodes[node];
+        let mut texts = Vec::new();
+        self.planner.scale_rows(statistics.scanned);
+        for seek in facts.iter().map(|it| &statistics.seeks[it.0]) {
+            self.planner.scale_rows(seek.selectivity);
+            self.pattern.conditions[seek.condition].is_served = true;
+            texts.push(self.pattern.conditions[seek.condition].text);
+        }
+        let labels = &self.pattern.nodes[node].labels;
+        self.planner.push(op, |planner| {
+            let mut details = planner.slot_name(slot);
+            details.extend(
+                labels
+                    .iter()
+                    .map(|&it| format!(":{}", planner.token_name(it))),
+            );
+            if !texts.is_empty() {
+                details += " WHERE ";
+                details += &comma_separated(texts.iter().map(|&it| planner.describe(it)));
+            }
+            details
+        });
+        self.filled.insert(slot);
+    }
+
+    fn relevant(&self, node: usize) -> Option<Relevant> {
+        let slot = self.pattern.nodes[node].slot;
+        if let Some(labels) = label_choice(&self.pattern.conditions, slot) {
+            return Some(Relevant::Labelled(labels));
+        }
+        let edges = (self.statistics.nodes[node].edges.iter()).map(|&it| &self.pattern.edges[it]);
+        let required = edges.filter(|it| match &it.kind {
+            EdgeKind::Variable(bounds, _) => bounds.min > 0,
+            kind => matches!(kind, EdgeKind::Single),
+        });
+        let edge = required.min_by_key(|it| it.types.is_empty())?;
+        Some(Relevant::Related(edge.types.clone()))
+    }
+
+    /// An edge of the part whose relationship can be looked up, with its condition, the fact and the key.
+    pub fn relationship_seek(&self, part: &[usize]) -> Option<(usize, usize, Fact, LookupKey)> {
+        let is_equality = |it: &Fact| matches!(it.relation, Relation::Equals | Relation::In);
+        let has_start = part
+            .iter()
+            .any(|&it| self.is_bound(it) || self.usable_facts(it).any(|it| is_equality(it.1)));
+        let sources = &self.planner.sources;
+        let is_any = |&it: &usize| {
+            self.pattern.nodes[it].labels.is_empty() && self.usable_facts(it).next().is_none()
+        };
+        let avoids_scan = sources.writes && part.iter().all(is_any);
+        self.pending.iter().find_map(|&condition| {
+            let facts = self.pattern.conditions[condition].facts.iter();
+            let mut facts = facts.filter(|it| is_equality(it) && self.can_read(&it.value.reads));
+            facts.find_map(|fact| {
+                let number = self
+                    .pattern
+                    .edges
+                    .iter()
+                    .position(|it| it.slot == fact.slot)?;
+                let edge = &self.pattern.edges[number];
+                let by = match (fact.attribute, &edge.types[..]) {
+                    _ if !matches!(edge.kind, EdgeKind::Single) || !part.contains(&edge.left) => {
+                        None
+                    }
+                    (Attribute::Entity, _) => Some(LookupKey::Relationship),
+                    (Attribute::ElementId, _) => Some(LookupKey::RelationshipElementId),
+                    (Attribute::Property(key), &[kind]) if !has_start => {
+                        let is_indexed = self.planner.is_indexed(kind, key).unwrap_or(false);
+                        (is_indexed
+                            || avoids_scan && sources.graph.accept_unindexed_lookup(kind, key))
+                        .then_some(LookupKey::RelationshipProperty { kind, key })
+                    }
+                    _ => None,
+                };
+                Some((number, condition, fact.clone(), by?))
+            })
+        })
+    }
+
+    /// Starts the part from a relationship, if one can be looked up.
+    pub fn seek_relationship(&mut self, part: &[usize]) -> Result<bool> {
+        let Some((number, condition, fact, by)) = self.relationship_seek(part) else {
+            return Ok(false);
+        };
+        self.planner.may_wait |= matches!(by, LookupKey::RelationshipProperty { .. });
+        self.pattern.conditions[condition].is_served = true;
+        let text = self.pattern.conditions[condition].text;
+        self.planner
+            .push(lookup_operator(&fact, by), |it| it.describe(text));
+        let edge = &self.pattern.edges[number];
+        let (left, right, span) = (edge.left, edge.right, edge.span);
+        let op = Op::Ends(Ends {
+            relationship: fact.slot,
+            direction: edge.direction,
+            types: edge.types.clone(),
+            distinct_from: self.overlapping(number),
+            left: self.target(left),
+            right: self.target(right),
+        });
+        self.planner.push(op, |it| it.source(span));
+        self.pattern.edges[number].kind = EdgeKind::Done;
+        self.filled.insert(fact.slot);
+        self.expanded.push(number);
+        Ok(true)
+    }
+
+    /// The node counts as bound afterwards.
+    fn target(&mut self, node: usize) -> Target {
+        let slot = self.pattern.nodes[node].slot;
+        if self.filled.insert(slot) {
+            Target::Bind(slot)
+        } else {
+            Target::Check(slot)
+        }
+    }
+
+    /// The slots of the expanded edges that must not, but could, share a relationship with this one.
+    pub fn overlapping(&mut self, number: usize) -> Vec<Slot> {
+        let edge = &self.pattern.edges[number];
+        let others = self.expanded.iter().map(|&it| &self.pattern.edges[it]);
+        let others = others.filter(|other| {
+            let is_untyped = edge.types.is_empty() || other.types.is_empty();
+            other.clause == edge.clause
+                && (is_untyped || edge.types.iter().any(|it| other.types.contains(it)))
+        });
+        let slots: Vec<Slot> = others.map(|it| it.slot).collect();
+        slots
+            .iter()
+            .for_each(|&it| self.planner.slots[it].is_read = true);
+        slots
+    }
+
+    /// Takes the edge, to be expanded from the node `from`.
+    fn hop(&mut self, number: usize, from: usize) -> Result<(Hop, EdgeKind)> {
+        let edge = &mut self.pattern.edges[number];
+        let kind = std::mem::replace(&mut edge.kind, EdgeKind::Done);
+        let (reversed, to) = (from != edge.left, edge.other_end(from));
+        let hop = Hop {
+            from: self.pattern.nodes[from].slot,
+            slot: edge.slot,
+            direction: if reversed {
+                edge.direction.reversed()
+            } else {
+                edge.direction
+            },
+            types: edge.types.clone(),
+            reversed,
+            distinct_from: match kind {
+                EdgeKind::Shortest(..) => Vec::new(),
+                _ => self.overlapping(number),
+            },
+            to: self.target(to),
+        };
+        self.planner
+            .sources
+            .budget
+            .charge(size_of_val(&*hop.distinct_from))?;
+        self.filled.insert(hop.slot);
+        Ok((hop, kind))
+    }
+
+    pub fn expand(&mut self, number: usize, from: usize) -> Result<()> {
+        let (hop, kind) = self.hop(number, from)?;
+        if !matches!(kind, EdgeKind::Group(_)) {
+            let other = match hop.to {
+                Target::Check(slot) if !matches!(kind, EdgeKind::Variable(..)) => Some(slot),
+                _ => None,
+            };
+            self.prefetch(hop.from, Some((hop.direction, &hop.types)), other);
+        }
+        let to = self.pattern.edges[number].other_end(from);
+        self.planner.scale_rows(
+            self.statistics.edges[number].selectivity
+                * match hop.to {
+                    Target::Bind(_) => self.statistics.nodes[to].domain,
+                    Target::Check(_) => 1.0,
+                },
+        );
+        let op = match kind {
+            EdgeKind::Variable(bounds, filter) => Op::VariableExpand(VariableExpand {
+                hop,
+                bounds,
+                filter,
+                ignores_duplicates: self.pattern.ignores_duplicates,
+            }),
+            EdgeKind::Group(group) => self.repeat(hop, *group)?,
+            _ => {
+                let seek = self.seek_from_hub(&hop, to);
+                Op::Expand(hop, seek)
+            }
+        };
+        self.expanded.push(number);
+        self.push_expansion(op, number, from);
+        Ok(())
+    }
+
+    /// An index lookup for the node that a hop binds. Estimates are averages, and cannot foresee a hub.
+    fn seek_from_hub(&self, hop: &Hop, node: usize) -> Option<Box<Scan>> {
+        let Target::Bind(slot) = hop.to else {
+            return None;
+        };
+        let facts = self.usable_facts(node).map(|it| it.1).filter(|it| {
+            matches!(
+                (it.attribute, it.relation),
+                (Attribute::Property(_), Relation::Equals)
+            ) && !it.value.reads.contains(&hop.slot)
+                && it.value.subqueries.is_empty()
+        });
+        let scan = scan_operator(slot, &self.pattern.nodes[node].labels, facts);
+        (!scan.seeks.is_empty()).then(|| Box::new(scan))
+    }
+
+    fn push_expansion(&mut self, op: Op, number: usize, from: usize) {
+        let (edge, nodes) = (&self.pattern.edges[number], &self.pattern.nodes);
+        self.planner.push(op, |it| {
+            let [left, right, from] =
+                [edge.left, edge.right, from].map(|at| it.slot_name(nodes[at].slot));
+            format!("({left}){}({right}) from {from}", it.source(edge.span))
+        });
+    }
+
+    fn repeat(&mut self, hop: Hop, group: Group) -> Result<Op> {
+        self.filled.extend(group.variables.iter().map(|it| it.1));
+        Ok(Op::Repeat(Box::new(self.planner.repeat(hop, group)?)))
+    }
+
+    pub fn shortest(&mut self, number: usize) -> Result<()> {
+        let from = self.pattern.edges[number].left;
+        let (hop, EdgeKind::Shortest(bounds, filter, selection)) = self.hop(number, from)? else {
+            return Ok(());
+        };
+        let outer = self.planner.enter_frame();
+        self.build_paths();
+        let conditions = self.take_ready(|_| selection.follows_conditions);
+        let has_conditions = !conditions.is_empty();
+        self.filter(conditions);
+        let op = Op::Shortest(Box::new(Shortest {
+            hop,
+            bounds,
+            filter,
+            all: selection.all,
+            check: self.planner.leave_frame(outer).plan,
+            has_conditions,
+            refuses_cycles: selection.follows_conditions,
+        }));
+        self.push_expansion(op, number, from);
+        Ok(())
+    }
+}
+
+impl Planner<'_> {
+    pub(super) fn repeat(&mut self, hop: Hop, group: Group) -> Result<Repeat> {
+        let Group {
+            bounds,
+            mut body,
+            parts,
+            variables,
+        } = group;
+        let last = parts.steps.last().map_or(parts.start, |it| it.1);
+        let (entry, exit) = if hop.reversed {
+            (last, parts.start)
+        } else {
+            (parts.start, last)
+        };
+        body.nodes[body.node_numbers[&entry]].is_bound = true;
+        let first_slot = body.first_slot;
+        let (body, ..) = self.nested(|it| {
+            it.frame.clause_start = first_slot;
+            it.plan_pattern(body)
+        })?;
+        Ok(Repeat {
+            hop,
+            bounds,
+            body,
+            entry,
+            exit,
+            relationships: parts.steps.iter().map(|it| it.0).collect(),
+            variables,
+        })
+    }
+
+    /// Whether the schema declares an index or a constraint that begins with this property of a relationship type.
+    fn is_indexed(&self, kind: Token, key: Token) -> Result<bool> {
+        let graph = self.sources.graph;
+        let (kind, key) = (graph.name(kind)?, graph.name(key)?);
+        let schema = graph.usable_schema()?;
+        Ok(schema.on(EntityKind::Relationship, &kind).any(|it| {
+            matches!(
+                it.kind,
+                DefinitionKind::RangeIndex | DefinitionKind::UniqueConstraint
+            ) && it.properties.first() == Some(&key)
+        }))
+    }
+}
+
+fn node_lookup_key(fact: &Fact) -> Option<LookupKey> {
+    match fact.attribute {
+        Attribute::Entity => Some(LookupKey::Node),
+        Attribute::ElementId => Some(LookupKey::NodeElementId),
+        Attribute::Id => Some(LookupKey::NodeId),
+        Attribute::Property(_) | Attribute::Label(_) | Attribute::DynamicLabels => None,
+    }
+}
+
+fn lookup_operator(fact: &Fact, by: LookupKey) -> Op {
+    Op::Lookup(Lookup {
+        slot: fact.slot,
+        by,
+        value: fact.value.expr.clone(),
+        is_list: fact.relation == Relation::In,
+    })
+}
+
+fn scan_operator<'f>(slot: Slot, labels: &[Token], facts: impl Iterator<Item = &'f Fact>) -> Scan {
+    let mut scan = Scan {
+        slot,
+        labels: labels.iter().copied().map(Name::Static).collect(),
+        seeks: Vec::new(),
+        relevant: None,
+    };
+    for fact in facts {
+        let (relation, value) = (fact.relation, fact.value.expr.clone());
+        match fact.attribute {
+            Attribute::Property(key) => scan.seeks.push(Seek {
+                key,
+                relation,
+                value,
+            }),
+            _ => scan.labels.push(Name::Dynamic(value)),
+        }
+    }
+    scan
+}
+
+/// Labels of which the node in a slot must have one, if all these conditions are to hold.
+fn label_choice(conditions: &[Condition], slot: Slot) -> Option<Vec<Token>> {
+    conditions.iter().find_map(|condition| {
+        let mut labels = Vec::new();
+        if let Expr::HasLabels(subject, choice) = &condition.term.expr {
+            let is_own = matches!(**subject, Expr::Slot(it) if it == slot);
+            return (is_own && collect_choice(choice, &mut labels)).then_some(labels);
+        }
+        for branch in &condition.branches {
+            labels.extend(label_choice(branch, slot)?);
+        }
+        (!labels.is_empty()).then_some(labels)
+    })
+}

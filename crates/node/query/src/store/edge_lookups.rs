@@ -1,0 +1,212 @@
+//! Relationships by the value of a property: from a declared index, or else by a scan of their type. Either way the
+//! transaction has read only that value.
+
+use std::hash::BuildHasher as _;
+use std::sync::Arc;
+
+use engram_api::memories::cypher_values::{from_stored, plain_scalar};
+use engram_core::history::Subject;
+use engram_core::partition::{GraphAnswer, GraphQuestion};
+use engram_core::planted;
+use engram_core::transaction::{KeyGroup, Observation, ValueTest};
+use engram_core::types::EdgeKey;
+use engram_core::value::Cell;
+use engram_cypher::store::{Columns, Direction, Expansion, Selection, Token, Way};
+use engram_cypher::{RelationshipId, Result, Store as _, Value};
+use rustc_hash::FxBuildHasher;
+
+use super::EngineStore;
+use super::caches::WEIGHT_TOKEN;
+use super::lookups::{FIRST_PAGE_NODES, passes};
+
+/// From so many nodes, or relationships of the type, on, a lookup by a relationship's property uses an index.
+const INDEXED_FROM: planted::Limit<u64> = planted::limit(1_024, 12);
+/// The stored edges that a scan lists at a time.
+const PAGE_EDGES: planted::Limit = planted::limit(1_024, 4);
+
+/// The relationships of a type that have a value under one key, by its hash.
+pub type EdgeTable = Arc<[(u64, RelationshipId)]>;
+/// The same for stored edges, whose ends need not exist, with their parts.
+pub type StoredEdgeTable = Arc<[(u64, usize, EdgeKey)]>;
+
+impl EngineStore {
+    /// Whether a lookup can be observed by the conflict key of its value.
+    pub(super) fn observes_edge_values(&self, key: Token) -> bool {
+        key != WEIGHT_TOKEN && self.observed.is_some()
+    }
+
+    pub(super) fn relationships_by_value(
+        &self,
+        kind: Token,
+        key: Token,
+        value: &Value,
+    ) -> Result<Vec<RelationshipId>> {
+        let has_index = key != WEIGHT_TOKEN && !self.unindexed.borrow().contains(&(kind, key));
+        let is_large = has_index && self.is_large(kind)?;
+        if !self.observes_edge_values(key) {
+            if !is_large {
+                return self.scan_by_value((kind, key), value);
+            }
+            self.observe_everything();
+            return self.indexed_relationships((kind, key), value);
+        }
+        let test = plain_scalar(value).map_or(ValueTest::Exists, |it| ValueTest::OneOf(vec![it]));
+        let mut keys = Vec::new();
+        let group = KeyGroup::edges(self.scope().as_deref(), Some(&*self.name(kind)?));
+        group.push_test(&self.name(key)?, &test, &mut keys);
+        self.observe_keys(keys);
+        // Unlike a scan, an index also names the edges that lack an end.
+        if is_large || has_index && self.missing_ends_key(&[kind]).is_some() {
+            return self.indexed_relationships((kind, key), value);
+        }
+        // Without columns nothing tells whether such edges exist, so a scan from the nodes would conflict with any new node.
+        if self.direct.is_none() {
+            return self.stored_by_value((kind, key), value);
+        }
+        self.observe_keys(Vec::from_iter(self.missing_ends_key(&[kind])));
+        let found = self.unobserved(|| self.scan_by_value((kind, key), value))?;
+        for relationship in &found {
+            let ends = self.ends(*relationship)?;
+            let [from, to] = [ends.start, ends.end].map(|it| self.place_of(it));
+            self.observe_in(from.0, || Observation::Between(from.1, to.1));
+            for (part, end) in [from, to] {
+                self.observe_in(part, || Observation::Exists(end));
+            }
+        }
+        Ok(found)
+    }
+
+    fn is_large(&self, kind: Token) -> Result<bool> {
+        if let Some(known) = self.caches.borrow().is_large.get(&kind) {
+            return Ok(*known);
+        }
+        let is_large = self.count(self.lookup_of(&[]))? >= INDEXED_FROM.get()
+            || self.estimate_all(Some(kind))? >= INDEXED_FROM.get();
+        self.caches.borrow_mut().is_large.insert(kind, is_large);
+        Ok(is_large)
+    }
+
+    /// At least the relationships with the value.
+    fn scan_by_value(&self, name: (Token, Token), value: &Value) -> Result<Vec<RelationshipId>> {
+        // A table pays only from the second lookup on.
+        let is_first = self.caches.borrow_mut().searched_edges.insert(name);
+        if is_first
+            && self.direct.is_some()
+            && let Some(scalar) = plain_scalar(value)
+        {
+            return self.search_edge_column(name, &ValueTest::OneOf(vec![scalar]));
+        }
+        let (table, hash) = (self.edge_table(name)?, FxBuildHasher.hash_one(value));
+        let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
+        Ok(rest.take_while(|it| it.0 == hash).map(|it| it.1).collect())
+    }
+
+    /// At least the relationships with the value. Observes the ends of each edge with it, also those that are missing.
+    fn stored_by_value(&self, name: (Token, Token), value: &Value) -> Result<Vec<RelationshipId>> {
+        let (table, hash) = (self.stored_edge_table(name)?, FxBuildHasher.hash_one(value));
+        let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
+        let edges = rest.take_while(|it| it.0 == hash);
+        let subjects = Vec::from_iter(edges.map(|it| (it.1, Subject::Edge(it.2.clone()))));
+        self.relationships_among(&subjects)
+    }
+
+    /// The stored edges that the snapshot shows as relationships.
+    pub(crate) fn relationships_among(
+        &self,
+        edges: &[(usize, Subject)],
+    ) -> Result<Vec<RelationshipId>> {
+        let found = self.entities(edges)?.into_iter();
+        let relationships = found.filter_map(|it| match it? {
+            Value::Relationship(relationship) => Some(relationship),
+            _ => None,
+        });
+        Ok(relationships.collect())
+    }
+
+    fn stored_edge_table(&self, name: (Token, Token)) -> Result<StoredEdgeTable> {
+        if let Some(table) = self.caches.borrow().stored_by_value.get(&name) {
+            return Ok(Arc::clone(table));
+        }
+        let (kind, key) = (self.name(name.0)?, self.name(name.1)?);
+        let mut entries: Vec<(u64, usize, EdgeKey)> = Vec::new();
+        let (parts, limit) = (self.snapshot().parts.len(), PAGE_EDGES.get());
+        let mut pages: Vec<(usize, Option<EdgeKey>)> = (0..parts).map(|it| (it, None)).collect();
+        while let Some((part, after)) = pages.pop() {
+            self.link.check_interrupt()?;
+            let question = GraphQuestion::EdgesWithProperties { after, limit };
+            let GraphAnswer::EdgeKeys(page) = self.ask(part, question)? else {
+                return Err(self.unfit());
+            };
+            pages.extend(page.get(limit - 1).map(|last| (part, Some(last.clone()))));
+            let of_kind = page
+                .into_iter()
+                .filter(|it| it.relation.type_name() == &*kind);
+            let edges = Vec::from_iter(of_kind.map(|it| (part, it)));
+            let records = self.fetch_edges(&edges)?;
+            for ((_, edge), mut record) in edges.into_iter().zip(records) {
+                if let Some(value) = record.properties.remove(&*key) {
+                    entries.push((FxBuildHasher.hash_one(from_stored(value)), part, edge));
+                }
+            }
+        }
+        entries.sort_unstable_by(|a, b| (a.0, &a.2).cmp(&(b.0, &b.2)));
+        let table = StoredEdgeTable::from(entries);
+        {
+            let mut caches = self.caches.borrow_mut();
+            caches.bytes += size_of_val(&*table) + table.len() * kind.len();
+            caches.stored_by_value.insert(name, Arc::clone(&table));
+        }
+        self.account().map(|()| table)
+    }
+
+    fn search_edge_column(
+        &self,
+        (kind, key): (Token, Token),
+        test: &ValueTest,
+    ) -> Result<Vec<RelationshipId>> {
+        let (mut nodes, mut found) = (self.scan(self.lookup_of(&[]), Vec::new()), Vec::new());
+        let way = Way {
+            direction: Direction::Outgoing,
+            types: &[kind],
+        };
+        loop {
+            self.link.check_interrupt()?;
+            let batch = (nodes.by_ref().take(FIRST_PAGE_NODES.get())).map(|it| Ok(it?.0 as u32));
+            let (batch, mut expansion) =
+                (batch.collect::<Result<Vec<u32>>>()?, Expansion::default());
+            if batch.is_empty() {
+                return Ok(found);
+            }
+            Columns::expand(self, &batch, 0, way, usize::MAX, &mut expansion);
+            let edges = &expansion.relationships;
+            let cells = edges.iter().zip(self.relationship_cells(edges, key));
+            let matches = cells.filter(|it| it.1 == Cell::Omitted || passes(test, it.1));
+            found.extend(matches.map(|it| RelationshipId((*it.0).into())));
+        }
+    }
+
+    fn edge_table(&self, (kind, key): (Token, Token)) -> Result<EdgeTable> {
+        if let Some(table) = self.caches.borrow().by_value.get(&(kind, key)) {
+            return Ok(Arc::clone(table));
+        }
+        let (mut entries, mut found) = (Vec::new(), Vec::new());
+        for node in self.nodes(&Selection::default())? {
+            self.link.check_interrupt()?;
+            self.neighbors(node?, Direction::Outgoing, &[kind], &mut found)?;
+            for it in found.drain(..) {
+                let value = self.relationship_property(it.relationship, key)?;
+                if !value.is_null() {
+                    entries.push((FxBuildHasher.hash_one(&value), it.relationship));
+                }
+            }
+        }
+        entries.sort_by_key(|it| it.0);
+        let table = EdgeTable::from(entries);
+        {
+            let mut caches = self.caches.borrow_mut();
+            caches.bytes += size_of_val(&*table);
+            caches.by_value.insert((kind, key), Arc::clone(&table));
+        }
+        self.account().map(|()| table)
+    }
+}

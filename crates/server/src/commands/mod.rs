@@ -1,6 +1,0 @@
-//! The commands that write the files of `security`. They return what to print, and need no running node.
-
-pub mod cert;
-#[doc(hidden)]
-pub mod pack;
-pub mod token;
