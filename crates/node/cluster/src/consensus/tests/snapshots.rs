@@ -289,11 +289,13 @@ async fn the_log_is_kept_for_a_snapshot_that_is_being_sent() {
     let consensus = cluster.consensus(leader);
     // Far more than is kept in the log otherwise. Once the transfer has ended, the log may be cut.
     let mut seen_kept = 0;
+    // Not always the first: the other follower may have fallen behind the short log.
+    let this_transfer = consensus.transfer_counts().begun;
     for key in 200..400 {
         put_large(&cluster, leader, key..key + 1).await;
         let records = cluster.log_records(leader);
         let under_way = consensus.snapshot_bytes_sent(GROUP, late) > 0;
-        if under_way && consensus.transfer_counts().begun == 1 {
+        if under_way && consensus.transfer_counts().begun == this_transfer {
             seen_kept = key as usize - 199;
             assert!(records >= seen_kept, "{records} of {seen_kept} entries");
         }
