@@ -1,4 +1,4 @@
-//! Bulk load: the rows of one partition, sorted and written as tables (ADR 0012).
+//! Bulk load: the rows of one partition, sorted and written as tables (ADR 0059).
 //!
 //! ```text
 //! rows -> Loader (spills) -> seal -> jobs, one kind of record each -> tables -> PartitionCommand::Load

@@ -1,4 +1,4 @@
-//! The parts of a partition's reads that packs run too (ADR 0061). They are internal.
+//! The parts of a partition's reads that packs run too (ADR 0054). They are internal.
 
 pub use super::reads::matching::{
     Bound, FilterIndex, Join, Matches, Side, compile, temporal_within,

@@ -6,7 +6,7 @@
 //!
 //! [`run`] spreads over one adjacency. Across partitions, each node runs a [`Participant`], a pure step machine
 //! (ADR 0005). Its frames go straight to the other participants, whose reports a [`Coordinator`] merges, or they go
-//! through a [`RoundCoordinator`], which involves only the nodes that activation reaches (ADR 0045).
+//! through a [`RoundCoordinator`], which involves only the nodes that activation reaches (ADR 0005).
 //! [`DirectedSpread`] fetches the edges instead, and runs the kernel on them in one place.
 //!
 //! Nothing here does I/O except through [`Adjacency`], which the caller pins to one state of its

@@ -1,4 +1,4 @@
-//! Delivering the frames of an `exact` spread in rounds (ADR 0045). In each hop the coordinator sends one frame to
+//! Delivering the frames of an `exact` spread in rounds (ADR 0005). In each hop the coordinator sends one frame to
 //! each node that has work, and gets one back, whose sections it merges by partition and passes on.
 //!
 //! Each frame is sent once and answered once. Nothing here recovers from a loss: the caller then starts again with

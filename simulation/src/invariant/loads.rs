@@ -1,4 +1,4 @@
-//! A bulk load is whole (ADR 0012): a partition has all of its rows, with the very weights, or none; one
+//! A bulk load is whole (ADR 0059): a partition has all of its rows, with the very weights, or none; one
 //! that was said to be filled stays so; and none takes a load after a client has written to it.
 //!
 //! An export is no snapshot: each page is read from the newest state. A load whose outcome is not known

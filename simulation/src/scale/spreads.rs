@@ -1,4 +1,4 @@
-//! What a small spread sends follows the nodes that it reaches, not the size of the cluster (ADR 0045).
+//! What a small spread sends follows the nodes that it reaches, not the size of the cluster (ADR 0005).
 
 use std::time::Duration;
 

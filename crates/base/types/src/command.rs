@@ -215,7 +215,7 @@ impl fmt::Debug for LoadId {
     }
 }
 
-/// The contents of a partition as tables (ADR 0012), and what they add up to.
+/// The contents of a partition as tables (ADR 0059), and what they add up to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Load {
     pub id: LoadId,

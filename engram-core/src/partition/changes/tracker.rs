@@ -1,5 +1,5 @@
 //! What recent commands have changed, kept in the memory of one replica for those who follow it: the copy of a split
-//! (ADR 0029) and declared indexes (ADR 0052). Nothing is kept while nobody follows.
+//! (ADR 0029) and declared indexes (ADR 0060). Nothing is kept while nobody follows.
 //!
 //! What must hold: an answer lacks no change. Where that is not certain there is none, and the follower starts again.
 

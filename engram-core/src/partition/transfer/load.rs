@@ -1,4 +1,4 @@
-//! Taking in a load (ADR 0012): the contents of a partition that nobody has written to yet, as tables
+//! Taking in a load (ADR 0059): the contents of a partition that nobody has written to yet, as tables
 //! that the store has already.
 //!
 //! The records come first and are durable at once; the state that counts them follows, durable too.

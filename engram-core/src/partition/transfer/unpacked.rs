@@ -1,4 +1,4 @@
-//! The graph of a pack as a read-only partition in memory, so that Cypher reads it as it reads any other (ADR 0061).
+//! The graph of a pack as a read-only partition in memory, so that Cypher reads it as it reads any other (ADR 0054).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

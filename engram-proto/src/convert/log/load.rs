@@ -1,4 +1,4 @@
-//! The command that takes in tables (ADR 0012).
+//! The command that takes in tables (ADR 0059).
 
 use engram_types::command::Load;
 use engram_types::storage::{Family, TableRef};

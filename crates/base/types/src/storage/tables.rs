@@ -1,4 +1,4 @@
-//! Tables: files of records of one family in key order, which a store takes in as they are (ADR 0012).
+//! Tables: files of records of one family in key order, which a store takes in as they are (ADR 0059).
 //!
 //! A table is named by the BLAKE3 of its bytes, and is durable before it has a name: whatever has a
 //! name here is whole. Stores of one kind read each other's tables, so that they can be copied byte

@@ -1,4 +1,4 @@
-//! Gives a pack that Cypher scans the columns of a partition, in the background (ADR 0061).
+//! Gives a pack that Cypher scans the columns of a partition, in the background (ADR 0054).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};

@@ -1,4 +1,4 @@
-//! Tables of bulk loads on this node (ADR 0012): written here or fetched from other nodes, kept while
+//! Tables of bulk loads on this node (ADR 0059): written here or fetched from other nodes, kept while
 //! the log may ask for them, and removed.
 //!
 //! A log entry can name tables. What must hold: no replica takes such an entry into its log before it

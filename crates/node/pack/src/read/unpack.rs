@@ -1,4 +1,4 @@
-//! Copies the graph of a pack that Cypher scans into a partition in memory, which has columns (ADR 0061).
+//! Copies the graph of a pack that Cypher scans into a partition in memory, which has columns (ADR 0054).
 
 use std::sync::atomic::Ordering;
 use std::task::Poll;

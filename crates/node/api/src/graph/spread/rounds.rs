@@ -1,4 +1,4 @@
-//! This node's part in the spreads that run in rounds (ADR 0045). [`sparse`](super::sparse) is their coordinator.
+//! This node's part in the spreads that run in rounds (ADR 0005). [`sparse`](super::sparse) is their coordinator.
 //!
 //! A participant has no task here. It waits in a table, and runs in the call that brings its next frame.
 //!

@@ -1,4 +1,4 @@
-//! Coordinates a spread in rounds (ADR 0045), which is tried before any attempt of [`coordinator`](super::coordinator).
+//! Coordinates a spread in rounds (ADR 0005), which is tried before any attempt of [`coordinator`](super::coordinator).
 //!
 //! # Cancel safety
 //! However it ends, the nodes that still hold the query are told to forget it.

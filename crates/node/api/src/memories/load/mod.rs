@@ -1,4 +1,4 @@
-//! A load: the batches of an import, held by this node and stored past the log (ADR 0012).
+//! A load: the batches of an import, held by this node and stored past the log (ADR 0059).
 //!
 //! This node, the *loader*, takes the rows ([`rows`]), writes them as tables, has the replicas of each
 //! partition fetch them, and proposes the command that takes them in ([`fill`]). The client hears every

@@ -1,4 +1,4 @@
-//! Short calls that change nothing share one stream to each node (ADR 0048). That saves the headers and the tasks of
+//! Short calls that change nothing share one stream to each node (ADR 0069). That saves the headers and the tasks of
 //! a gRPC call, and calls that are ready together travel in one message. The stream has a connection in plain
 //! [`frames`].
 //!

@@ -1,4 +1,4 @@
-//! Shares a large scan among threads (ADR 0062).
+//! Shares a large scan among threads (ADR 0058).
 //!
 //! The scan starts on the statement's thread, which measures the work for each node and what the consumer keeps. If much
 //! is left and little is kept, rounds of consecutive pieces go to other executors, and their results are merged in order.

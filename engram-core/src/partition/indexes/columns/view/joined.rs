@@ -1,4 +1,4 @@
-//! The columns of all partitions of a space as one graph (ADR 0062).
+//! The columns of all partitions of a space as one graph (ADR 0058).
 //!
 //! A handle holds the number of a part in its high bits, and a position in that part's columns below them. An edge is in
 //! the part of its source, so the edges into a node may be in any.
