@@ -24,14 +24,11 @@ pub fn find() -> Result<PathBuf, NoBinary> {
     }
 }
 
-/// Test programs lie in `deps`, below the directory of the binaries.
+/// Test programs lie in `build/PACKAGE/HASH/out`, below the directory of the binaries.
 fn beside(here: &Path) -> PathBuf {
-    let directory = here.parent().unwrap_or(Path::new("."));
-    let directory = match directory.ends_with("deps") {
-        true => directory.parent().unwrap_or(directory),
-        false => directory,
-    };
-    directory.join("engram")
+    let build = here.ancestors().nth(4).filter(|it| it.ends_with("build"));
+    let is_test = here.parent().is_some_and(|it| it.ends_with("out"));
+    (build.filter(|_| is_test).unwrap_or(here)).with_file_name("engram")
 }
 
 #[cfg(test)]
@@ -41,7 +38,7 @@ mod tests {
     #[test]
     fn the_binary_lies_beside_tests_and_programs() {
         assert_eq!(
-            beside(Path::new("/t/debug/deps/kill-1a2b")),
+            beside(Path::new("/t/debug/build/engram-jepsen/1a2b/out/kill-1a2b")),
             Path::new("/t/debug/engram")
         );
         assert_eq!(

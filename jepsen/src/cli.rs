@@ -89,7 +89,6 @@ struct RunArgs {
 }
 
 /// Runs the program.
-#[must_use]
 pub fn main() -> ExitCode {
     let ended = match Command::parse() {
         Command::Run(args) => run(&args),

@@ -44,7 +44,7 @@ impl Recorder for Probes {
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
         let mut counts = self.0.lock();
         if let Some(count) = counts.get(key.name()) {
-            return Counter::from_arc(Arc::clone(count));
+            return Counter::from(Arc::clone(count));
         }
         let count = Arc::new(Count::default());
         counts.insert(key.name().to_owned(), Arc::clone(&count));

@@ -102,8 +102,8 @@ impl<H: Serialize + DeserializeOwned> Manifest<H> {
 
     /// Durable on return.
     pub fn write(&self, files: &dyn Files) -> io::Result<()> {
-        let body =
-            postcard::to_extend(&(FORMAT.get(), self), Vec::new()).map_err(io::Error::other)?;
+        let body = postcard::serialize_with_flavor(&(FORMAT.get(), self), Vec::new())
+            .map_err(io::Error::other)?;
         let checksum = blake3::hash(&body);
         files.write(MANIFEST, &[&MAGIC[..], checksum.as_bytes(), &body].concat())
     }

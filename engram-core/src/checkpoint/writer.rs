@@ -98,7 +98,7 @@ impl<'a> Writer<'a> {
 
     /// A small value, which is read whenever the checkpoint is opened.
     pub fn value<T: Serialize + ?Sized>(&mut self, value: &T) {
-        match postcard::to_extend(value, std::mem::take(&mut self.values)) {
+        match postcard::serialize_with_flavor(value, std::mem::take(&mut self.values)) {
             Ok(values) => self.values = values,
             Err(error) => unreachable!("writing plain data to memory failed: {error}"),
         }

@@ -92,7 +92,7 @@ impl Generation {
         let written = plain.serialize_into(&mut base);
         assert!(written.is_ok(), "writing to memory failed: {written:?}");
         let (number, start, first) = (self.number, self.start, self.first);
-        match postcard::to_extend(
+        match postcard::serialize_with_flavor(
             &Record {
                 number,
                 start,

@@ -149,7 +149,7 @@ impl Graph {
             u64::from(held) == base,
             "the base has {base} vectors, {held} of them are here"
         );
-        *graph.source.lock() = Some(Arc::clone(older)).filter(|_| base > 0);
+        *graph.source.lock() = (base > 0).then(|| Arc::clone(older));
         graph
     }
 

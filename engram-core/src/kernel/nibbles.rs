@@ -20,7 +20,7 @@ fn blocks<'a>(
 
 /// Packs whole blocks of codes below 16.
 pub(crate) fn pack(codes: &[u8]) -> impl Iterator<Item = u8> {
-    codes.chunks_exact(BLOCK_CODES).flat_map(|block| {
+    codes.as_chunks::<BLOCK_CODES>().0.iter().flat_map(|block| {
         let (low, high) = block.split_at(BLOCK_BYTES);
         low.iter().zip(high).map(|(low, high)| low | high << 4)
     })

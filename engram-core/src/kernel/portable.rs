@@ -9,7 +9,12 @@ use crate::types::Metric;
 
 pub(super) fn l2_squared(a: &[f32], b: &[f32]) -> f32 {
     let mut lanes = [0.0; LANES];
-    for (a, b) in a.chunks_exact(LANES).zip(b.chunks_exact(LANES)) {
+    for (a, b) in a
+        .as_chunks::<LANES>()
+        .0
+        .iter()
+        .zip(b.as_chunks::<LANES>().0)
+    {
         for lane in 0..LANES {
             let apart = a[lane] - b[lane];
             lanes[lane] = apart.mul_add(apart, lanes[lane]);

@@ -58,7 +58,7 @@ use crate::types::{
 
 pub(crate) use self::sections::Section;
 pub use self::sections::{partition_ranges, ranges_of};
-pub use engram_types::record::{BadRecord, decode, encode, encoded_bytes};
+pub use engram_types::record::{BadRecord, Undecodable, decode, encode, encoded_bytes};
 pub(crate) use engram_types::record::{decode_as, encode_as};
 
 /// First byte of every key of the program itself in the metadata family; 01 is a group's.

@@ -177,7 +177,7 @@ impl SpreadPlan {
 }
 
 pub(super) fn appended(bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
-    let encoded = postcard::to_extend(value, bytes);
+    let encoded = postcard::serialize_with_flavor(value, bytes);
     assert!(encoded.is_ok(), "memory takes every message");
     encoded.unwrap_or_default()
 }

@@ -38,7 +38,7 @@ async fn provider(dimension: usize) -> Provider {
         let texts: Vec<String> = serde_json::from_value(request["input"].clone()).expect("texts");
         let take = |left: usize| left.checked_sub(1);
         if texts.iter().any(|text| text.starts_with("note"))
-            && (left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, take)).is_err()
+            && (left.try_update(Ordering::SeqCst, Ordering::SeqCst, take)).is_err()
         {
             let error = json!({"error": {"message": "the credit is used up"}});
             return (StatusCode::PAYMENT_REQUIRED, Json(error));

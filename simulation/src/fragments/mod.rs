@@ -161,7 +161,7 @@ impl Layouts {
     async fn sum_beside_transfers(&self) -> Result<(), String> {
         let (space, clock) = (&self.spaces[1], &self.context.clock);
         let transfers = async {
-            for turn in 0_u32.. {
+            for turn in 0..u32::MAX {
                 let [from, to] = [turn, turn + 1].map(|it| format!("i{}", it % 4));
                 let transfer = Query::new(TRANSFER)
                     .parameter("from", from)

@@ -1,6 +1,8 @@
 //! Values: a version byte, then postcard. What must hold: decoding what was encoded gives it back,
 //! and bytes that are no record of this version are an error, never a guess.
 
+use std::convert::Infallible;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -48,7 +50,7 @@ pub fn encode_as<T: Serialize>(version: u8, record: &T) -> Vec<u8> {
         RECORD_BYTES_USUAL
     });
     bytes.push(version);
-    let encoded = postcard::serialize_with_flavor(record, Appending(bytes));
+    let encoded = postcard::serialize_with_flavor(record, bytes);
     assert!(
         encoded.is_ok(),
         "a record of plain data encodes into a growing buffer"
@@ -59,35 +61,11 @@ pub fn encode_as<T: Serialize>(version: u8, record: &T) -> Vec<u8> {
 /// The length of what [`encode`] would return.
 #[must_use]
 pub fn encoded_bytes<T: Serialize>(record: &T) -> usize {
-    let size = postcard::serialize_with_flavor(record, postcard::ser_flavors::Size::default());
-    1 + size.unwrap_or(0)
+    1 + postcard::serialized_size(record).unwrap_or(0)
 }
 
-/// postcard's own way to extend a vector goes through an iterator for each byte.
-pub(crate) struct Appending(pub Vec<u8>);
-
-impl postcard::ser_flavors::Flavor for Appending {
-    type Output = Vec<u8>;
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        match bytes {
-            [byte] => self.0.push(*byte),
-            _ => self.0.extend_from_slice(bytes),
-        }
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
-        Ok(self.0)
-    }
-}
+/// Why postcard cannot decode some bytes.
+pub type Undecodable = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;
 
 /// The record of these bytes.
 ///

@@ -10,7 +10,6 @@ use crate::limits::{
     EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX,
 };
 use crate::model::{Value, Values};
-use crate::record::Appending;
 use crate::value::ValueRef;
 
 /// The index of the variant [`Value::Text`].
@@ -69,7 +68,7 @@ pub enum PackedValue<'a> {
 /// Appends the postcard encoding of `value`.
 #[inline]
 pub fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
-    let extended = postcard::serialize_with_flavor(value, Appending(std::mem::take(bytes)));
+    let extended = postcard::serialize_with_flavor(value, std::mem::take(bytes));
     *bytes = extended.unwrap_or_else(|error| unreachable!("plain data encodes: {error}"));
 }
 

@@ -1,5 +1,7 @@
 //! Why a pack gives no answer.
 
+use engram_core::keys::Undecodable;
+
 use crate::format::VERSION;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -40,8 +42,8 @@ impl From<std::io::Error> for Error {
     }
 }
 
-impl From<postcard::Error> for Error {
-    fn from(_: postcard::Error) -> Self {
+impl From<Undecodable> for Error {
+    fn from(_: Undecodable) -> Self {
         Self::Malformed
     }
 }

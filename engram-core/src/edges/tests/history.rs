@@ -302,8 +302,8 @@ impl<S: Subject> World<S> {
             Action::Apply { replica, entries } => {
                 let replica = &mut self.replicas[replica];
                 let until = self.log.len().min(replica.applied.saturating_add(entries));
-                for index in replica.applied..until {
-                    replica.subject.apply(index as u64 + 1, &self.log[index]);
+                for (index, entry) in self.log[..until].iter().enumerate().skip(replica.applied) {
+                    replica.subject.apply(index as u64 + 1, entry);
                 }
                 replica.applied = until;
             }

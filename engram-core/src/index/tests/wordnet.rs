@@ -26,12 +26,16 @@ fn rows(name: &str) -> Vec<Vec<f32>> {
     let bytes = std::fs::read(path.join(name)).expect("a data file");
     let header = 10 + usize::from(u16::from_le_bytes([bytes[8], bytes[9]]));
     let halves: Vec<f32> = bytes[header..]
-        .chunks_exact(2)
-        .map(|half| from_half(u16::from_le_bytes([half[0], half[1]])))
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .map(|half| from_half(u16::from_le_bytes(*half)))
         .collect();
     let mut rows: Vec<Vec<f32>> = halves
-        .chunks_exact(ROW_LANES)
-        .map(<[f32]>::to_vec)
+        .as_chunks::<ROW_LANES>()
+        .0
+        .iter()
+        .map(Vec::from)
         .collect();
     rows.iter_mut().for_each(|row| assert!(normalise(row)));
     rows

@@ -71,7 +71,7 @@ impl GraphView {
         }
         let schema_of_scope = scope.as_ref().map(|it| schema_hash(Some(it.name())));
         let mut fills_page = |record: WholeRecord| {
-            bytes += postcard::experimental::serialized_size(&record).unwrap_or_default();
+            bytes += postcard::serialized_size(&record).unwrap_or_default();
             records.push(record);
             bytes >= RECORD_PAGE_BYTES.get()
         };

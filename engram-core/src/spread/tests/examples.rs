@@ -397,7 +397,7 @@ fn parameters_out_of_range_are_refused() {
         },
         "relation list is",
     );
-    let above: Unit = postcard::from_bytes(&postcard::to_stdvec(&(ONE + 1)).expect("bytes"))
+    let above: Unit = postcard::from_bytes(&postcard::to_vec(&(ONE + 1)).expect("bytes"))
         .expect("bytes do not check the range");
     let error = SpreadParameters {
         decay: above,

@@ -167,7 +167,12 @@ mod tests {
                 let expected =
                     Vec::from_iter(keys.iter().map(|it| view.get(Family::Edges, it).unwrap()));
                 assert_eq!(view.get_sorted(Family::Edges, &keys).unwrap(), expected);
-                let ranges = Vec::from_iter(keys.chunks_exact(10).map(|it| &it[0][..]..&it[9][..]));
+                let ranges = Vec::from_iter(
+                    keys.as_chunks::<10>()
+                        .0
+                        .iter()
+                        .map(|it| &it[0][..]..&it[9][..]),
+                );
                 let scans = ranges
                     .iter()
                     .flat_map(|it| view.scan(Family::Edges, it.start, it.end, Order::Ascending));

@@ -3,6 +3,7 @@
 use std::io::Read as _;
 use std::sync::Arc;
 
+use engram_platform::tls::provider;
 use engram_server::security::issue;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -104,9 +105,14 @@ async fn a_collector_may_have_its_own_ca_and_require_a_certificate() {
     let der = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
     let mut roots = rustls::RootCertStore::empty();
     roots.add(der(&ca.certificate)).unwrap();
-    let verifier = WebPkiClientVerifier::builder(roots.into()).build().unwrap();
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider().into())
+        .build()
+        .unwrap();
     let key = PrivateKeyDer::from_pem_slice(own.key.as_bytes()).unwrap();
-    let config = rustls::ServerConfig::builder().with_client_cert_verifier(verifier);
+    let config = rustls::ServerConfig::builder_with_provider(provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_client_cert_verifier(verifier);
     let config = config.with_single_cert(vec![der(&own.certificate)], key);
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
     let files = [

@@ -213,7 +213,7 @@ impl SpreadArgs {
     /// The seeds of `--seed-id` and `--weighted-seed`.
     fn exact_seeds(&self) -> Result<Vec<v1::Seed>, Failure> {
         let plain = self.seed_id.iter().map(|id| Ok(seed(id, None)));
-        let weighted = self.weighted_seed.chunks_exact(2).map(|words| {
+        let weighted = self.weighted_seed.as_chunks::<2>().0.iter().map(|words| {
             let activation = number("--weighted-seed", &words[1])?;
             Ok(seed(&words[0], Some(activation)))
         });

@@ -130,7 +130,7 @@ fn on_threads<A, P: Sync, R: Send>(
 }
 
 fn encode(value: &impl Serialize, buffer: Vec<u8>) -> io::Result<Vec<u8>> {
-    postcard::to_extend(value, buffer).map_err(io::Error::other)
+    postcard::serialize_with_flavor(value, buffer).map_err(io::Error::other)
 }
 
 /// A section: a checksum, then the value.

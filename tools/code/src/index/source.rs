@@ -147,7 +147,7 @@ fn texts(language: Option<Language>, text: &str, symbols: &[Symbol], limit: usiz
 fn with_heading(symbol: &Symbol, body: &str) -> String {
     let name = Some(symbol.qualified.as_str()).filter(|name| *name != symbol.name);
     let first_line = symbol.doc.lines().next().unwrap_or_default();
-    let doc = Some(symbol.doc.as_str()).filter(|_| !body.contains(first_line));
+    let doc = (!body.contains(first_line)).then_some(symbol.doc.as_str());
     Vec::from_iter(name.into_iter().chain(doc).chain([body])).join("\n")
 }
 

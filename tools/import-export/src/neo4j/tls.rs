@@ -22,7 +22,7 @@ pub(super) fn connector(
     let unusable = |error: rustls::Error| {
         Error::usage(format!("TLS cannot be set up: {error}"), "--from-ca FILE")
     };
-    let provider = Arc::new(crypto::ring::default_provider());
+    let provider = Arc::new(engram_platform::tls::provider());
     let algorithms = provider.signature_verification_algorithms;
     let builder =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();

@@ -145,9 +145,9 @@ impl Excerpts {
             (best + 1).min(self.pieces.len() - 1),
         );
         let (mut words, mut own) = (Vec::<&str>::new(), 0..0);
-        for at in first..=last {
+        for (at, piece) in (first..).zip(&self.pieces[first..=last]) {
             let start = words.len();
-            words.extend(self.pieces[at].split_word_bounds());
+            words.extend(piece.split_word_bounds());
             if at == best {
                 own = start..words.len();
             }

@@ -204,7 +204,7 @@ impl Definition {
         }
         let [labels, properties] = [&self.labels, &self.properties]
             .map(|names| String::from_iter(names.iter().map(|it| format!("{it}{NAME_END}"))));
-        let options = postcard::to_allocvec(&self.options).ok()?;
+        let options = postcard::to_vec(&self.options).ok()?;
         let options = String::from_iter(options.iter().map(|it| format!("{it:02x}")));
         Some(format!(
             "{kind}\t{name}\t{entity}\t{labels}\t{properties}\t{options}\n"

@@ -250,7 +250,8 @@ pub fn corrupt(what: impl Into<String>, reason: impl Into<String>) -> StorageErr
 
 fn add_postcard<T: Serialize>(value: &T, before: Vec<u8>) -> Vec<u8> {
     // Into memory, and none of the types here can refuse to be serialised.
-    postcard::to_extend(value, before).unwrap_or_else(|error| panic!("postcard: {error}"))
+    postcard::serialize_with_flavor(value, before)
+        .unwrap_or_else(|error| panic!("postcard: {error}"))
 }
 
 fn from_postcard<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, String> {

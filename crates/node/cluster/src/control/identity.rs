@@ -73,7 +73,7 @@ impl NodeIdentity {
     }
 
     pub(crate) fn put(&self, batch: &mut Batch) {
-        let encoded = postcard::to_extend(self, vec![FORMAT]);
+        let encoded = postcard::serialize_with_flavor(self, vec![FORMAT]);
         let value = encoded.unwrap_or_else(|error| panic!("a plain record is encodable: {error}"));
         batch.put(Family::Metadata, KEY, value);
     }

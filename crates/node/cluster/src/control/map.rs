@@ -42,7 +42,7 @@ pub enum MapError {
     )]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
-    Damaged(#[from] postcard::Error),
+    Damaged(#[from] engram_core::keys::Undecodable),
 }
 
 /// All of the control plane's state.
@@ -277,7 +277,7 @@ impl ClusterMap {
                 Arc::make_mut(&mut space.extensions).is_protected = false;
             }
         }
-        postcard::to_extend(&*map, vec![MAP_FORMAT])
+        postcard::serialize_with_flavor(&*map, vec![MAP_FORMAT])
             .unwrap_or_else(|error| panic!("a map of plain values is encodable: {error}"))
     }
 

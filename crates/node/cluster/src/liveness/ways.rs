@@ -25,7 +25,7 @@ const DETOURS_MAX: usize = 4;
 impl Heartbeats {
     /// Searches whenever `wanted` says so.
     pub(super) async fn find_ways(&self, node: NodeId, wanted: &Notify) {
-        for search in 0.. {
+        for search in 0..usize::MAX {
             wanted.notified().await;
             if let Some(way) = self.search(node, search).await {
                 self.take_way(node, way);

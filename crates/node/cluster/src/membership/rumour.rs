@@ -55,7 +55,7 @@ impl Rumour {
     /// `None` when it takes more than [`RUMOUR_BYTES_MAX`].
     #[must_use]
     pub fn encode(&self) -> Option<Vec<u8>> {
-        let bytes = postcard::to_extend(self, vec![VERSION]).ok()?;
+        let bytes = postcard::serialize_with_flavor(self, vec![VERSION]).ok()?;
         (bytes.len() <= RUMOUR_BYTES_MAX).then_some(bytes)
     }
 

@@ -126,7 +126,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<ClusterMap, MapError> {
     // Otherwise a type has changed its fields, and this module needs a copy of what they were.
     match sections.rest {
         [] => Ok(map),
-        _ => Err(postcard::Error::DeserializeBadEncoding.into()),
+        _ => Err(postcard::DeserializerError::TrailingBytes.into()),
     }
 }
 

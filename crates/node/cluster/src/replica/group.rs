@@ -49,7 +49,7 @@ impl GroupPartitions {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![VERSION];
         // Into memory, and two sets of numbers cannot refuse to be serialised.
-        let body = postcard::to_allocvec(self);
+        let body = postcard::to_vec(self);
         bytes.extend(body.unwrap_or_else(|error| panic!("postcard: {error}")));
         bytes
     }

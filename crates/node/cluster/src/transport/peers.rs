@@ -244,7 +244,6 @@ impl Peers {
 
     /// Serves a connection that begins with [`DETOUR_PREFACE`](super::DETOUR_PREFACE). The listener has checked the
     /// caller's certificate.
-    #[must_use]
     pub fn serve_detour(
         &self,
         mut near: Incoming,

@@ -183,3 +183,11 @@ proptest! {
         prop_assert!(terms.is_sorted_by_key(|it| it.0));
     }
 }
+
+/// The stemmer's library panicked on this word before its release 1.3.
+#[test]
+fn a_greek_word_that_loses_two_endings_has_a_stem() {
+    let greek = Analyser::named("greek").unwrap();
+    let terms = greek.terms("αντίθετε", Role::Document);
+    assert_eq!(terms, [(0, "αντιθετ".to_owned())]);
+}

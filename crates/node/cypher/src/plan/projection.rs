@@ -90,7 +90,7 @@ impl<'q> Planner<'q> {
     fn item(&mut self, item: &'q ast::ProjectionItem) -> Result<Item<'q>> {
         let term = self.term(|it| it.expression(&item.expr))?;
         let (name, reads) = (item.name.text.as_str(), term.reads.clone());
-        let source = Some(&item.expr).filter(|_| !term.is_random);
+        let source = (!term.is_random).then_some(&item.expr);
         let (slot, pending) = match term.expr {
             Expr::Slot(slot) => (slot, None),
             _ => (self.slot(name), Some(term)),

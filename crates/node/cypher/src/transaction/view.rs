@@ -248,8 +248,7 @@ impl Store for Graph<'_> {
     ) -> Result<Vec<RelationshipId>> {
         let records = &self.buffer.relationships;
         let test = Test::Equals(value.clone());
-        let indexed =
-            Some((key, &test)).filter(|_| !self.buffer.relationship_fields.contains(&key));
+        let indexed = (!self.buffer.relationship_fields.contains(&key)).then_some((key, &test));
         let mut found = self.store.relationships_with(kind, key, value)?;
         found.retain(|it| records.get(it.0).is_none());
         let unwritten =

@@ -25,13 +25,13 @@ pub struct Body {
 }
 
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> io::Result<Vec<u8>> {
-    postcard::to_stdvec(value).map_err(io::Error::other)
+    postcard::to_vec(value).map_err(io::Error::other)
 }
 
 /// As [`encode`], in place of what a buffer holds.
 pub fn encode_in<'a, T: Serialize>(buffer: &'a mut Vec<u8>, value: &T) -> io::Result<&'a [u8]> {
     buffer.clear();
-    postcard::to_io(value, &mut *buffer).map_err(io::Error::other)?;
+    postcard::to_extend(value, buffer).map_err(io::Error::other)?;
     Ok(buffer)
 }
 

@@ -157,14 +157,14 @@ impl Recorder for NodeRecorder {
 
     fn register_histogram(&self, key: &Key, metadata: &Metadata<'_>) -> Histogram {
         if let Some(pair) = self.pairs.read().get(key) {
-            return Histogram::from_arc(Arc::clone(pair));
+            return Histogram::from(Arc::clone(pair));
         }
         let labels: Vec<_> = key.labels().cloned().collect();
         let bucketed = Key::from_parts(histogram_name(key.name()), labels);
         let both = [key, &bucketed].map(|key| self.exporter.register_histogram(key, metadata));
         let samples = Mutex::default();
         let (pair, mut pairs) = (Arc::new(Pair { both, samples }), self.pairs.write());
-        Histogram::from_arc(Arc::clone(pairs.entry(key.clone()).or_insert(pair)))
+        Histogram::from(Arc::clone(pairs.entry(key.clone()).or_insert(pair)))
     }
 }
 

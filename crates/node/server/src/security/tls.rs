@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::seams::Disk;
-use rustls::crypto::ring::default_provider;
+use engram_platform::tls::provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -107,14 +107,14 @@ impl TlsFiles {
 
         let bad_key = |error: rustls::Error| unusable(KEY, &self.key, error.to_string());
         let server = |clients: Arc<dyn ClientCertVerifier>, protocols: &[&[u8]]| {
-            let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+            let mut config = ServerConfig::builder_with_provider(Arc::new(provider()))
                 .with_safe_default_protocol_versions()?
                 .with_client_cert_verifier(clients)
                 .with_single_cert(chain.clone(), key.clone_key())?;
             config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
             Ok::<_, rustls::Error>(Arc::new(config))
         };
-        let mut client = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let mut client = ClientConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions()
             .map_err(bad_key)?
             .with_root_certificates(ca.roots)
@@ -205,7 +205,7 @@ impl Authority {
         let expiry = periods.map(|period| period.not_after).max();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(all);
-        let (roots, provider) = (Arc::new(roots), Arc::new(default_provider()));
+        let (roots, provider) = (Arc::new(roots), Arc::new(provider()));
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider);
         match (verifier.build(), expiry) {
             (Ok(verifier), Some(expiry)) => Ok(Self {

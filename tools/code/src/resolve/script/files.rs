@@ -110,7 +110,7 @@ impl<'p> Resolver<'p> {
         // `dist/utils/index.js` is not made from `src/index.ts`.
         let deeper = |rest: &&str| rest.split_once('/').is_some_and(|it| is_format(it.0));
         let rests = std::iter::successors(inside, |rest| {
-            Some(rest.split_once('/')?.1).filter(|_| deeper(rest))
+            deeper(rest).then_some(rest.split_once('/')?.1)
         });
         for rest in rests.take(OUTPUT_DEPTH_MAX) {
             places.extend(usual.iter().map(|it| (it.clone(), rest)));

@@ -128,7 +128,7 @@ fn every_prefix_of_a_file_is_read() {
             );
         }
         assert_eq!(
-            postcard::from_bytes(&postcard::to_stdvec(&whole).unwrap()),
+            postcard::from_bytes(&postcard::to_vec(&whole).unwrap()),
             Ok(whole)
         );
     }

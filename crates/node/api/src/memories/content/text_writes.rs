@@ -73,7 +73,7 @@ impl MemoriesRoom {
                 prepared.embedded += u64::from(!found.is_cached);
                 let embedding = input::embedding(&space.config, found.vector, embedder.identity)?;
                 // A key stands for the vector that the model gives to a whole content.
-                let key = Some(found.key).filter(|_| !has_parts);
+                let key = (!has_parts).then_some(found.key);
                 let (model, text) = match &mut ops[place] {
                     Op::RememberText(memory, text) => {
                         memory.embedding = Some(embedding);

@@ -132,7 +132,7 @@ pub struct PlannedChunk {
 }
 
 fn digest(parts: &impl serde::Serialize) -> String {
-    let bytes = postcard::to_stdvec(parts)
+    let bytes = postcard::to_vec(parts)
         .unwrap_or_else(|error| panic!("plain values are encodable: {error}"));
     blake3::hash(&bytes).to_hex()[..32].to_owned()
 }

@@ -26,7 +26,7 @@ impl Key {
     }
 
     pub(crate) fn to_token(&self, letter: char) -> String {
-        let bytes = postcard::to_stdvec(self).unwrap_or_default();
+        let bytes = postcard::to_vec(self).unwrap_or_default();
         let digits = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
         format!("{letter}{digits}")
     }

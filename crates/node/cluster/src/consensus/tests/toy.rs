@@ -98,7 +98,7 @@ impl SnapshotSource for Copied {
         {
             return Err(MachineError::Snapshot(NO_ROOM.to_owned()));
         }
-        let bytes = postcard::to_allocvec(&self.0).unwrap();
+        let bytes = postcard::to_vec(&self.0).unwrap();
         sink.write_all(&bytes)
             .map_err(|error| MachineError::Snapshot(error.to_string()))
     }

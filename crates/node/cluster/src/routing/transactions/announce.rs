@@ -14,7 +14,6 @@ pub fn is_unannounced(applied: &Applied) -> bool {
 impl Router {
     /// Lets `place` store such properties. An old map does no harm: children inherit the announcement, and a parent that
     /// has split refuses it. The future is boxed because [`Self::pursue`] and this call each other.
-    #[must_use]
     pub fn announce_id_properties(
         &self,
         place: PartitionRecord,

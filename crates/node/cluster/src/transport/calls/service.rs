@@ -57,7 +57,6 @@ impl CallService {
 
     /// Serves a connection that begins with [`CALLS_PREFACE`](super::CALLS_PREFACE), if its caller is of this cluster.
     /// The listener has checked the caller's certificate.
-    #[must_use]
     pub fn serve_frames(
         &self,
         mut incoming: Incoming,

@@ -192,7 +192,7 @@ pub(super) fn unpack(
     let (mut sources, mut edges) = (Vec::new(), Vec::new());
     for (sender, message) in (0..).zip(inbox) {
         let mut from = Reader(message);
-        let listed = from.array::<u32>()?.chunks_exact(SOURCE_BYTES);
+        let listed = from.array::<u32>()?.as_chunks::<SOURCE_BYTES>().0.iter();
         meter.charge(listed.len() * (size_of::<Source>() + u64::BYTES + u32::BYTES))?;
         meter.work(listed.len())?;
         sources.extend(listed.map(|it| Source {

@@ -157,7 +157,7 @@ impl Places {
         meter.work(count)?;
         self.entries.reserve_exact(count);
         for (home, message) in (0..).zip(inbox) {
-            (self.entries).extend(message.chunks_exact(ENTRY_BYTES).map(|it| Entry {
+            (self.entries).extend(message.as_chunks::<ENTRY_BYTES>().0.iter().map(|it| Entry {
                 key: Key::of(&it[..Key::BYTES]),
                 home,
                 degree: u32::of(&it[Key::BYTES..]),

@@ -174,7 +174,7 @@ impl<'a> NodeRows<'a> {
             (source.offset, source.has_ended) = (source.offset + page.len(), page.len() < len);
             source
                 .rows
-                .extend(page.chunks_exact(ROW_BYTES).map(|it| Row {
+                .extend(page.as_chunks::<ROW_BYTES>().0.iter().map(|it| Row {
                     key: Key::of(&it[..Key::BYTES]),
                     part: u16::of(&it[Key::BYTES..NODE_BYTES]),
                     value: u64::of(&it[NODE_BYTES..]),

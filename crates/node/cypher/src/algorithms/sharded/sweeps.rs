@@ -270,7 +270,12 @@ impl Host {
                 *message = vec![0; u32::BYTES + seats.len() * f64::BYTES];
                 let (block, rest) = message.split_at_mut(u32::BYTES);
                 block.copy_from_slice(&turn.block.to_le_bytes());
-                for (bytes, seat) in rest.chunks_exact_mut(f64::BYTES).zip(seats) {
+                for (bytes, seat) in rest
+                    .as_chunks_mut::<{ f64::BYTES }>()
+                    .0
+                    .iter_mut()
+                    .zip(seats)
+                {
                     bytes.copy_from_slice(&shares[*seat as usize].to_le_bytes());
                 }
             }
@@ -310,7 +315,10 @@ pub(super) fn collect(
     meter.charge(count * f64::BYTES)?;
     meter.work(count)?;
     let mut scores = vec![0.0; count];
-    for bytes in inbox.iter().flat_map(|it| it.chunks_exact(SCORE_BYTES)) {
+    for bytes in inbox
+        .iter()
+        .flat_map(|it| it.as_chunks::<SCORE_BYTES>().0.iter())
+    {
         let (node, score) = bytes.split_at(u32::BYTES);
         *scores
             .get_mut(u32::of(node) as usize)

@@ -85,7 +85,12 @@ pub fn put_sums(sums: &[i64], out: &mut Vec<u8>) {
     fn put<const WIDTH: usize>(block: &[i64], out: &mut Vec<u8>) {
         let start = out.len();
         out.resize(start + WIDTH * block.len(), 0);
-        for (bytes, sum) in out[start..].chunks_exact_mut(WIDTH).zip(block) {
+        for (bytes, sum) in out[start..]
+            .as_chunks_mut::<WIDTH>()
+            .0
+            .iter_mut()
+            .zip(block)
+        {
             bytes.copy_from_slice(&sum.to_le_bytes()[..WIDTH]);
         }
     }
@@ -117,7 +122,7 @@ pub fn add_sums(message: &[u8], mut slots: &[u32], sums: &mut [i64]) -> Result<(
         sums: &mut [i64],
     ) -> Result<()> {
         let block = from.bytes(WIDTH * slots.len())?;
-        for (bytes, slot) in block.chunks_exact(WIDTH).zip(slots) {
+        for (bytes, slot) in block.as_chunks::<WIDTH>().0.iter().zip(slots) {
             let mut word = [0; 8];
             word[8 - WIDTH..].copy_from_slice(bytes);
             if let Some(sum) = sums.get_mut(*slot as usize) {

@@ -143,7 +143,7 @@ impl Planner<'_> {
             nodes[edge.left].edges.push(at);
             nodes[edge.right]
                 .edges
-                .extend(Some(at).filter(|_| edge.left != edge.right));
+                .extend((edge.left != edge.right).then_some(at));
         }
         let mut conditions = self.condition_statistics(pattern, &owners, &mut nodes)?;
         let start = forced_start(pattern, &nodes);

@@ -204,7 +204,7 @@ fn send(
     let layout = layout.with_sites(sites.cloned().collect());
     let head = [&[KIND], VERSION.as_bytes()].concat();
     let (task, link) = (
-        postcard::to_extend(
+        postcard::serialize_with_flavor(
             &Message {
                 tenant: link.call.tenant,
                 layout,
@@ -268,7 +268,7 @@ pub async fn serve(room: QueryRoom, task: Bytes, deadline: Deadline) -> Result<B
     let (unsettled, answers) = join(unsettled, try_join_all(answers)).await;
     let mut answers = answers.map_err(|it| Refusal::Stopped(it.to_string()))?;
     add_unsettled(&mut answers, unsettled);
-    let reply = postcard::to_stdvec(&answers).ok();
+    let reply = postcard::to_vec(&answers).ok();
     Ok(reply
         .filter(|it| it.len() < MESSAGE_BYTES_MAX - (1 << 10))
         .unwrap_or_default()

@@ -485,7 +485,7 @@ impl Caller {
         let is_built_in = name == SYSTEM_DATABASE
             || name == config.database
             || split_space(name).0 == root_space(split_space(&config.database).0);
-        let required = Some(name).filter(|_| !is_built_in);
+        let required = (!is_built_in).then_some(name);
         let routes = self.call(
             (ROUTE, rules::in_session("route", required)),
             self.allowance(WAIT_DEFAULT, None),

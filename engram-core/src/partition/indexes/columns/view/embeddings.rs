@@ -21,7 +21,7 @@ pub struct EmbeddingColumn {
 fn reserve(bytes: usize, bytes_max: usize) -> bool {
     let grow = |used: usize| Some(used + bytes).filter(|it| *it <= bytes_max);
     USED_BYTES
-        .fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow)
+        .try_update(Ordering::Relaxed, Ordering::Relaxed, grow)
         .is_ok()
 }
 
