@@ -225,6 +225,7 @@ jepsen: build-all ## real clusters under eight kinds of faults, with checkers: j
 	@$(TARGET_DIR)/debug/engram-jepsen run --nemesis $(JEPSEN_SELECTION) --vary --time 25 --output $(JEPSEN_OUTPUT) $(ARGS)
 	@$(TARGET_DIR)/debug/engram-jepsen run --workload disasters --nemesis none --time 25 --output $(JEPSEN_OUTPUT)/disasters
 	@$(TARGET_DIR)/debug/engram-jepsen run --workload availability --nemesis $(JEPSEN_SPLITS) --vary --time 25 --output $(JEPSEN_OUTPUT)/availability
+	@$(TARGET_DIR)/debug/engram-jepsen run --workload large --nemesis kill,lost-writes,torn-writes,disk-full --time 40 --output $(JEPSEN_OUTPUT)/large
 
 jepsen-long: JEPSEN_JOBS ?= 3
 jepsen-long: release ## all workloads under each nemesis for 60 s, on 3 and 5 nodes (JEPSEN_JOBS=3)

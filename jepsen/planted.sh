@@ -34,6 +34,8 @@ catch commit-ignores-lookups transactions none 10
 catch check-skipped transactions none 10
 catch reader-unchecked bank none 10
 catch cut-unconfirmed bank none 15
+catch piece-aborted-after-commit large kill-all 90
+catch piece-reads-unchecked large none 25
 catch scrub-result-ignored set corrupt 10 replicas
 
 ((missed == 0))

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
-use engram_client::{Error, Query, SpaceClient, plain_json, types as v1};
+use engram_client::{Error, Query, SpaceClient, types as v1};
 use futures::future::{join, join_all};
 use rand::RngExt as _;
 use serde_json::{Value, json};
 
 use super::client::RETRY_PAUSE;
-use super::{Client, Context, Workload, memory};
+use super::{Client, Context, Workload, memory, rows};
 use crate::events::History;
 use crate::judge::Checked;
 use crate::process;
@@ -64,7 +64,7 @@ impl Workload for Bank {
     }
 
     async fn finish(&self, context: &Context<'_>) -> Result<()> {
-        let audit = async || Ok(balances(&context.space()).await?);
+        let audit = async || Ok(rows(&context.space(), BALANCES).await?);
         context.insist("audit", Value::Null, audit).await?;
         for backup in fs::read_dir(backups(context))? {
             let backup = backup?;
@@ -111,8 +111,9 @@ async fn work(mut client: Client<'_>) {
     while client.next().await {
         let (space, rng) = (client.space(), &mut client.rng);
         if rng.random_ratio(1, 4) {
+            let balances = rows(&space, BALANCES);
             client
-                .call("balances", Value::Null, balances(&space), Value::clone)
+                .call("balances", Value::Null, balances, Value::clone)
                 .await;
             continue;
         }
@@ -141,14 +142,6 @@ async fn transfer(
         open.query(query(half)).await?;
     }
     open.commit().await.map(drop)
-}
-
-async fn balances(space: &SpaceClient) -> Result<Value, Error> {
-    let rows = Box::pin(space.query(BALANCES)).await?.rows;
-    let rows = rows
-        .iter()
-        .map(|it| Value::from_iter(it.values.iter().map(plain_json)));
-    Ok(rows.collect())
 }
 
 /// Holds one repository for each backup that succeeded, named after the millisecond when it began.

@@ -5,6 +5,7 @@ mod bank;
 mod client;
 mod disasters;
 mod edges;
+mod large;
 mod merge;
 mod recall;
 mod register;
@@ -17,7 +18,8 @@ mod watch;
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
-use engram_client::{SpaceClient, types as v1};
+use engram_client::{Error, Query, SpaceClient, plain_json, types as v1};
+use serde_json::Value;
 
 pub use self::client::{Client, Context};
 use crate::events::History;
@@ -39,8 +41,9 @@ pub const ALL: &[&dyn Workload] = &[
     &replicas::Replicas,
 ];
 
-/// Not among [`ALL`]: one destroys the cluster under the others, and their load would falsify the times of the other.
-pub const ALONE: [&dyn Workload; 2] = [&disasters::Disasters, AVAILABILITY];
+/// Not among [`ALL`]. The first destroys the cluster under the others, their load would falsify the times of the second,
+/// and the third would starve them.
+pub const ALONE: [&dyn Workload; 3] = [&disasters::Disasters, AVAILABILITY, &large::Large];
 pub const AVAILABILITY: &dyn Workload = &availability::Availability;
 
 #[async_trait(?Send)]
@@ -93,6 +96,15 @@ async fn export(revision: &SpaceClient) -> Result<v1::ExportBatch> {
         all.edges.extend(batch.edges);
     }
     Ok(all)
+}
+
+/// The rows of a statement, each as a list.
+async fn rows(space: &SpaceClient, query: impl Into<Query>) -> Result<Value, Error> {
+    let rows = Box::pin(space.query(query)).await?.rows;
+    let rows = rows
+        .iter()
+        .map(|it| Value::from_iter(it.values.iter().map(plain_json)));
+    Ok(rows.collect())
 }
 
 fn memory(id: String, content: String) -> v1::Memory {

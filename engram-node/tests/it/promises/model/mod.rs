@@ -12,6 +12,7 @@ macro_rules! fail {
 
 mod consolidation;
 mod constraints;
+mod large;
 mod nodes;
 mod oracle;
 mod past;
