@@ -167,7 +167,9 @@ impl RunArgs {
         let is_listed = |name| self.workload.iter().any(|it| it == name);
         let alone = workload::ALONE.into_iter().find(|it| is_listed(it.name()));
         if let Some(name) = alone.map(Workload::name) {
-            ensure!(self.workload.len() == 1, "the workload `{name}` runs alone");
+            let has_no_clients = |it| workload::find(it).is_ok_and(|it| it.required().is_empty());
+            let is_alone = (self.workload.iter()).all(|it| it == name || has_no_clients(it));
+            ensure!(is_alone, "the workload `{name}` runs alone");
         }
         let all = alone.into_iter().chain(workload::ALL.iter().copied());
         let chosen = all.filter(|it| is_named(it.name()) || it.required().is_empty());
@@ -289,6 +291,17 @@ mod tests {
     fn replicas_are_compared_in_every_run() {
         let cases = cases("--workload set").unwrap();
         assert_eq!(cases[0].workloads, ["set", "replicas"]);
+    }
+
+    /// Each run of a matrix is a process that gets the chosen workloads as its arguments.
+    #[test]
+    fn a_workload_that_runs_alone_can_be_part_of_a_matrix() {
+        let chosen = &cases("--workload large").unwrap()[0].workloads;
+        let again = cases(&format!("--workload {}", chosen.join(","))).unwrap();
+        assert_eq!(again[0].workloads, *chosen);
+        for line in ["--workload large,set", "--workload large,all"] {
+            assert!(cases(line).is_err(), "{line}");
+        }
     }
 
     #[test]
