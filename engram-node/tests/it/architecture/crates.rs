@@ -157,3 +157,18 @@ fn clients_compile_no_engine_and_the_simulation_no_model() {
     assert_eq!(among("engram-cli"), ["engram-cli"]);
     assert_eq!(among("engram-simulation"), ["engram-core"]);
 }
+
+/// CI has no compiler for WebAssembly, so nothing else would notice.
+#[test]
+fn the_questions_of_the_code_graph_use_no_crate_that_webassembly_lacks() {
+    let root = workspace().join("tools/code");
+    let manifest = fs::read_to_string(root.join("Cargo.toml")).unwrap();
+    let manifest: toml::Table = manifest.parse().unwrap();
+    let native = &manifest["target"][r#"cfg(not(target_family = "wasm"))"#]["dependencies"];
+    for name in native.as_table().unwrap().keys() {
+        let import = format!("use {}::", name.replace('-', "_"));
+        let mut users = super::mentions(&root.join("src/questions"), &[&import]);
+        users.retain(|it| !it.ends_with("tests.rs"));
+        assert!(users.is_empty(), "{users:?} use {name}");
+    }
+}
