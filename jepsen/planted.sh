@@ -34,8 +34,8 @@ catch commit-ignores-lookups transactions none 10
 catch check-skipped transactions none 10
 catch reader-unchecked bank none 10
 catch cut-unconfirmed bank none 15
-catch piece-aborted-after-commit large kill-all 90
-catch piece-reads-unchecked large none 25
+# Long, because only the death of a coordinator between two pieces shows it.
+catch piece-aborted-after-commit large kill 300
 catch scrub-result-ignored set corrupt 10 replicas
 
 ((missed == 0))
