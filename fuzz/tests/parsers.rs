@@ -153,14 +153,12 @@ fn a_manifest_whose_totals_overflow_is_refused() {
 
 const PARTITION: PartitionId = PartitionId(7);
 
-/// The fields of a partition's state record: its hashes are the fourth, and the next vector the sixth.
-type State = (
-    SpaceConfig,
-    SlotRange,
+/// The fields of a partition's progress record. The last count is the next vector.
+type Progress = (
     Sequence,
-    ([u8; 32], u128, u128),
-    [u64; 3],
-    u64,
+    [u8; 32],
+    [[u8; 16]; 2],
+    [u64; 4],
     Option<ClientId>,
 );
 
@@ -178,11 +176,11 @@ fn assert_refused(key: &[u8], change: impl FnOnce(&[u8]) -> Vec<u8>) {
     assert!(matches!(error, Some(InstallError::Stream(_))), "{error:?}");
 }
 
-fn assert_state_refused(change: fn(&mut State)) {
-    assert_refused(&keys::state(PARTITION), |value| {
-        let mut state = keys::decode(value).expect("a state");
-        change(&mut state);
-        keys::encode(&state)
+fn assert_config_refused(change: fn(&mut SpaceConfig)) {
+    assert_refused(&keys::config(PARTITION), |value| {
+        let mut config: (SpaceConfig, SlotRange) = keys::decode(value).expect("a configuration");
+        change(&mut config.0);
+        keys::encode(&config)
     });
 }
 
@@ -196,14 +194,18 @@ fn assert_generation_refused(number: u64, change: fn(&mut Generation)) {
 
 #[test]
 fn a_snapshot_with_an_impossible_configuration_is_refused() {
-    assert_state_refused(|state| state.0.index.m = 0);
-    assert_state_refused(|state| state.0.index.m = 1 << 20);
-    assert_state_refused(|state| state.0.dimension = 1 << 20);
+    assert_config_refused(|config| config.index.m = 0);
+    assert_config_refused(|config| config.index.m = 1 << 20);
+    assert_config_refused(|config| config.dimension = 1 << 20);
 }
 
 #[test]
 fn a_snapshot_that_claims_more_vectors_than_it_holds_is_refused() {
-    assert_state_refused(|state| state.5 = 1 << 34);
+    assert_refused(&keys::state(PARTITION), |value| {
+        let mut progress: Progress = keys::decode_as(value[0], value).expect("a state");
+        progress.3[3] = 1 << 34;
+        keys::encode_as(value[0], &progress)
+    });
     assert_generation_refused(2, |generation| generation.first = VectorId(1 << 32));
 }
 

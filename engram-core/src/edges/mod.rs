@@ -20,8 +20,11 @@ pub use engram_types::edges::decayed;
 pub use engram_types::edges::{EdgeValue, SOURCE, as_written, check_properties, decay_factor};
 pub(crate) use properties::Properties;
 pub(crate) use record::RecordError;
-pub use record::{EdgeRecord, digest, put_record};
-pub(crate) use record::{ValueReader, put_encoded_record};
+pub use record::{EdgeRecord, digest};
+pub(crate) use record::{
+    StoredEdge, ValueReader, encode_record, has_properties, has_state, predates_properties,
+    put_encoded_record,
+};
 pub use state::{Base, Conflict, Contribution, Effect, Removal};
 pub(crate) use state::{EdgeState, FoldMark};
 pub use value::visible;

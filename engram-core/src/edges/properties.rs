@@ -27,14 +27,7 @@ impl Properties {
         self.0.is_empty()
     }
 
-    /// Properties that are read from the past or from a parent: every removal has seen them.
-    pub fn inherited(values: &Values) -> Self {
-        let mut properties = Self::default();
-        properties.set(Sequence(0), values);
-        properties
-    }
-
-    /// As [`Self::inherited`], of its own values.
+    /// The properties as they are read from the past or from a parent: every removal has seen them.
     pub(crate) fn into_inherited(mut self) -> Self {
         self.0.values_mut().for_each(|it| it.0 = Sequence(0));
         self

@@ -1,21 +1,37 @@
-//! The stored record of an edge (ADR 0001) and its share in the partition's edge digest.
+//! The stored record of an edge (ADR 0076) and its share in the partition's edge digest.
 //!
-//! Record: version byte, then postcard of (`to`, state). The key has hashes only; the target's id
+//! Record: version byte, then postcard of (`to`, state, properties). The key has hashes only; the target's id
 //! is kept because its hash slot, which routes a spread, cannot be had from the hash.
+//!
+//! A removal that has seen all evidence of an edge may not have seen the last write of a property. Such properties
+//! are stored with an empty `to` and an empty state, and only readers of properties see that record.
 
 use serde::{Deserialize, Serialize};
 
-use super::EdgeValue;
 use super::state::EdgeState;
-use crate::types::{EdgeKey, MemoryHash, MemoryId, Unit};
+use super::{EdgeValue, Properties};
+use crate::command::EvidenceSums;
+use crate::keys::encode_as;
+use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, Unit, Values};
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
+/// A record of this version ends after its state. The digest of a state begins with this byte too.
+const WITHOUT_PROPERTIES: u8 = 1;
+/// The encoding of an empty map.
+const NO_PROPERTIES: &[u8] = &[0];
 
-/// An edge as stored under its key.
+/// The target and the evidence of an edge.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeRecord {
     pub to: MemoryId,
     pub state: EdgeState,
+}
+
+/// All that is stored under the key of an edge.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct StoredEdge {
+    pub record: Option<EdgeRecord>,
+    pub properties: Option<Properties>,
 }
 
 /// Why bytes are no edge record.
@@ -27,43 +43,105 @@ pub enum RecordError {
     Malformed { reason: String },
 }
 
-impl EdgeRecord {
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        encode_versioned(self)
-    }
-
-    /// # Errors
-    /// When the bytes are of another version, cut, too long, or hold impossible numbers.
-    pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        let (to, state) = Self::decode_parts(bytes)?;
-        let to = MemoryId::new(to).map_err(|error| RecordError::Malformed {
-            reason: error.to_string(),
-        })?;
-        Ok(Self { to, state })
-    }
-
-    /// As [`Self::decode`], without a copy of the target's id.
-    pub(crate) fn decode_parts(bytes: &[u8]) -> Result<(&str, EdgeState), RecordError> {
-        let malformed = |reason: String| RecordError::Malformed { reason };
-        let Some((version, body)) = bytes.split_first() else {
-            return Err(malformed("it is empty".into()));
-        };
-        if *version != VERSION {
-            return Err(RecordError::Version { found: *version });
-        }
-        let ((to, state), rest): ((&str, EdgeState), _) =
-            postcard::take_from_bytes(body).map_err(|error| malformed(error.to_string()))?;
-        if !rest.is_empty() {
-            return Err(malformed(format!("{} trailing bytes", rest.len())));
-        }
-        MemoryId::check(to).map_err(|error| malformed(error.to_string()))?;
-        state.check().map_err(|reason| malformed(reason.into()))?;
-        Ok((to, state))
+fn malformed(reason: impl ToString) -> RecordError {
+    RecordError::Malformed {
+        reason: reason.to_string(),
     }
 }
 
-/// Reads the targets and values of consecutive records. Loaded edges mostly have one state, which is decoded once.
+/// The target, the state and the encoded properties of a record.
+fn split(bytes: &[u8]) -> Result<(&str, EdgeState, &[u8]), RecordError> {
+    let (&version, body) = bytes
+        .split_first()
+        .ok_or_else(|| malformed("it is empty"))?;
+    if !matches!(version, WITHOUT_PROPERTIES | VERSION) {
+        return Err(RecordError::Version { found: version });
+    }
+    let ((to, state), rest): ((&str, EdgeState), _) =
+        postcard::take_from_bytes(body).map_err(malformed)?;
+    state.check().map_err(malformed)?;
+    match (version, rest) {
+        (WITHOUT_PROPERTIES, []) => Ok((to, state, NO_PROPERTIES)),
+        (VERSION, NO_PROPERTIES | [1..=u8::MAX, _, ..]) => Ok((to, state, rest)),
+        _ => Err(malformed("it has the wrong length")),
+    }
+}
+
+/// Whether the bytes of a record hold an [`EdgeRecord`], and not only properties.
+pub(crate) fn has_state(bytes: &[u8]) -> bool {
+    !bytes.starts_with(&[VERSION, 0])
+}
+
+/// Whether a release that stored properties under a key of their own wrote the record.
+pub(crate) fn predates_properties(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&WITHOUT_PROPERTIES)
+}
+
+/// The bytes of a record, unless there is nothing to store.
+pub(crate) fn encode_record(
+    record: Option<&EdgeRecord>,
+    properties: Option<&Properties>,
+) -> Option<Vec<u8>> {
+    let (no_state, no_properties) = (EdgeState::default(), Properties::default());
+    let head = record.map_or(("", &no_state), |it| (it.to.as_str(), &it.state));
+    let whole = (head, properties.unwrap_or(&no_properties));
+    (record.is_some() || !whole.1.is_empty()).then(|| encode_as(VERSION, &whole))
+}
+
+impl EdgeRecord {
+    /// The record of an edge without properties.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        encode_as(VERSION, &(self, Properties::default()))
+    }
+
+    /// Leaves the properties unread.
+    ///
+    /// # Errors
+    /// When the bytes are of another version, cut, too long, or hold impossible numbers.
+    pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
+        let (to, state, _) = split(bytes)?;
+        let to = MemoryId::new(to).map_err(malformed)?;
+        Ok(Self { to, state })
+    }
+}
+
+impl StoredEdge {
+    pub fn encode(&self) -> Option<Vec<u8>> {
+        encode_record(self.record.as_ref(), self.properties.as_ref())
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
+        let (to, state, properties) = split(bytes)?;
+        let to = has_state(bytes).then(|| MemoryId::new(to)).transpose();
+        let properties: Properties = match postcard::take_from_bytes(properties) {
+            Ok((properties, [])) => properties,
+            Ok(_) => return Err(malformed("it has the wrong length")),
+            Err(error) => return Err(malformed(error)),
+        };
+        Ok(Self {
+            record: to.map_err(malformed)?.map(|to| EdgeRecord { to, state }),
+            properties: (!properties.is_empty()).then_some(properties),
+        })
+    }
+
+    /// The edge as it is read from the past or from a parent: sums that every removal has seen.
+    pub fn inherited(to: MemoryId, sums: &EvidenceSums, values: Values) -> Self {
+        let state = EdgeState::inherited(sums);
+        Self {
+            record: Some(EdgeRecord { to, state }),
+            properties: Some(Properties::written(Sequence(0), values)),
+        }
+    }
+}
+
+/// Whether a record has properties.
+pub(crate) fn has_properties(bytes: &[u8]) -> Result<bool, RecordError> {
+    Ok(split(bytes)?.2 != NO_PROPERTIES)
+}
+
+/// Reads the targets, values and encoded properties of consecutive records. Loaded edges mostly have one state, which is
+/// decoded once.
 #[derive(Default)]
 pub(crate) struct ValueReader {
     state: Vec<u8>,
@@ -71,25 +149,33 @@ pub(crate) struct ValueReader {
 }
 
 impl ValueReader {
-    pub fn read<'a>(&mut self, bytes: &'a [u8]) -> Result<(&'a str, EdgeValue), RecordError> {
+    pub fn read<'a>(
+        &mut self,
+        bytes: &'a [u8],
+    ) -> Result<(&'a str, EdgeValue, &'a [u8]), RecordError> {
         // An id of under 128 bytes has a length of one byte.
         let parts = match bytes {
-            [VERSION, length @ 1..0x80, rest @ ..] => rest.split_at_checked(usize::from(*length)),
+            [WITHOUT_PROPERTIES | VERSION, length @ 1..0x80, rest @ ..] => {
+                rest.split_at_checked(usize::from(*length))
+            }
             _ => None,
         };
-        if let (Some((to, state)), Some(value)) = (parts, self.value)
-            && state == self.state
+        if let (Some((to, rest)), Some(value)) = (parts, self.value)
+            && let Some(properties) = rest.strip_prefix(&self.state[..])
             && let Ok(to) = str::from_utf8(to)
         {
-            return Ok((to, value));
+            let is_old = predates_properties(bytes);
+            return Ok((to, value, if is_old { NO_PROPERTIES } else { properties }));
         }
-        let (to, state) = EdgeRecord::decode_parts(bytes)?;
+        let (to, state, properties) = split(bytes)?;
+        MemoryId::check(to).map_err(malformed)?;
         let value = state.value();
-        if let Some((_, encoded)) = parts.filter(|_| state.base.is_some()) {
-            encoded.clone_into(&mut self.state);
+        if state.base.is_some() && state.contributions.is_empty() {
+            self.state.clear();
+            engram_types::rows::append(&mut self.state, &state);
             self.value = Some(value);
         }
-        Ok((to, value))
+        Ok((to, value, properties))
     }
 }
 
@@ -134,26 +220,11 @@ pub fn digest(key: &EdgeKey, state: &EdgeState) -> u128 {
     if state.is_inherited() {
         return 0;
     }
-    first_half(&blake3::hash(&encode_versioned(&(key, state))))
+    first_half(&blake3::hash(&encode_as(WITHOUT_PROPERTIES, &(key, state))))
 }
 
-/// The record of an edge, in the place of what `record` holds, and its digest: as
-/// [`EdgeRecord::encode`] and [`digest`] have them, without a copy of the names.
-pub fn put_record(
-    record: &mut Vec<u8>,
-    (from, to): (MemoryHash, MemoryHash),
-    (to_id, relation): (&[u8], &str),
-    state: &EdgeState,
-) -> u128 {
-    put_encoded_record(
-        record,
-        (from, to),
-        (to_id, relation),
-        &encode_versioned(state)[1..],
-    )
-}
-
-/// As [`put_record`], with the postcard encoding of the state.
+/// Replaces `record` by the record of an edge up to its properties, and returns the digest of its state. `state` is in
+/// postcard.
 pub(crate) fn put_encoded_record(
     record: &mut Vec<u8>,
     (from, to): (MemoryHash, MemoryHash),
@@ -162,12 +233,13 @@ pub(crate) fn put_encoded_record(
 ) -> u128 {
     // The record's buffer first holds what is hashed: one piece is faster than several.
     record.clear();
-    record.push(VERSION);
+    record.push(WITHOUT_PROPERTIES);
     record.extend_from_slice([from.0, to.0].as_flattened());
     put_text(record, relation.as_bytes());
     record.extend_from_slice(state);
     let digest = first_half(&blake3::hash(record));
-    record.truncate(1);
+    record.clear();
+    record.push(VERSION);
     put_text(record, to_id);
     record.extend_from_slice(state);
     digest
@@ -188,8 +260,4 @@ fn first_half(hash: &blake3::Hash) -> u128 {
     let mut bytes = [0; 16];
     bytes.copy_from_slice(&hash.as_bytes()[..16]);
     u128::from_le_bytes(bytes)
-}
-
-fn encode_versioned<T: Serialize>(value: &T) -> Vec<u8> {
-    engram_types::record::encode_as(VERSION, value)
 }

@@ -12,7 +12,7 @@
 //! `relation'` has each byte increased by one, and ends with 00. UTF-8 has no byte ff, so these keys
 //! sort like the keys of the edges themselves.
 
-use super::{EDGE, EDGE_PROPERTIES, KeyRange, REVERSE, edges, join, metadata};
+use super::{EDGE, KeyRange, REVERSE, edges, join, metadata};
 use crate::history::{PinId, Subject};
 use crate::storage::{Family, prefix_end};
 use crate::types::{EdgeKey, MemoryHash, PartitionId, Relation, Sequence};
@@ -93,7 +93,6 @@ pub enum Table {
     Memories,
     Edges,
     ReverseEdges,
-    EdgeProperties,
 }
 
 impl Table {
@@ -104,7 +103,6 @@ impl Table {
             (Family::Memories, name) => Some((Self::Memories, name)),
             (Family::Edges, [EDGE, name @ ..]) => Some((Self::Edges, name)),
             (Family::Edges, [REVERSE, name @ ..]) => Some((Self::ReverseEdges, name)),
-            (Family::Edges, [EDGE_PROPERTIES, name @ ..]) => Some((Self::EdgeProperties, name)),
             _ => None,
         }
     }
@@ -112,7 +110,7 @@ impl Table {
     pub fn family(self) -> Family {
         match self {
             Self::Memories => Family::Memories,
-            Self::Edges | Self::ReverseEdges | Self::EdgeProperties => Family::Edges,
+            Self::Edges | Self::ReverseEdges => Family::Edges,
         }
     }
 
@@ -121,7 +119,6 @@ impl Table {
             Self::Memories => join(&[&partition.0.to_be_bytes(), name]),
             Self::Edges => edges(partition, EDGE, &[name]),
             Self::ReverseEdges => edges(partition, REVERSE, &[name]),
-            Self::EdgeProperties => edges(partition, EDGE_PROPERTIES, &[name]),
         }
     }
 
@@ -138,7 +135,7 @@ impl Table {
     fn undo_prefix(self, partition: PartitionId, name: &[u8]) -> Vec<u8> {
         let tag = match self {
             Self::Memories => MEMORY_UNDO,
-            Self::Edges | Self::EdgeProperties => EDGE_UNDO,
+            Self::Edges => EDGE_UNDO,
             Self::ReverseEdges => REMOVAL,
         };
         let mut key = Vec::with_capacity(HEAD + name.len() + 9);

@@ -4,7 +4,7 @@
 //! ```text
 //! family    key                                   value
 //! metadata  00 name                              the program's own records
-//! metadata  02 p 00                               partition state
+//! metadata  02 p 00                               partition state, without its configuration
 //! metadata  02 p 01 generation(8)                 index generation
 //! metadata  02 p 02 v                             death of a vector
 //! metadata  02 p 03 client(16)                    client of the request table
@@ -30,13 +30,14 @@
 //! metadata  either of these, piece(4)             the same for a further piece (since 0.5)
 //! metadata  02 p 16 client(16) counter(8)         decision to commit a transaction (since 0.4)
 //! metadata  02 p 17                               announcement of properties named `_id` (since 0.4)
+//! metadata  02 p 1a                               configuration and slots (since 0.5)
 //! memories  p h                                   memory record
 //! vectors   p v                                   embedding
-//! edges     p 00 h(from) h(to) relation           edge state
+//! edges     p 00 h(from) h(to) relation           edge state and properties
 //! edges     p 01 h(to) h(from) relation           reverse index, empty
 //! edges     p 02 actor(16) n(8)                   overlay delta
 //! edges     p 03 h(from)                          removals of all out-edges that still wait
-//! edges     p 04 h(from) h(to) relation           properties of an edge (since 0.2)
+//! edges     p 04 h(from) h(to) relation           properties of an edge (0.2 to 0.4)
 //! edges     p 05 to p 0a                          history (since 0.2): see `history.rs`
 //! edges     p 0b to p 13                          device sync (since 0.2): see `device_sync.rs`
 //! ```
@@ -58,8 +59,9 @@ use crate::types::{
 
 pub(crate) use self::sections::Section;
 pub use self::sections::{partition_ranges, ranges_of};
-pub use engram_types::record::{BadRecord, Undecodable, decode, encode, encoded_bytes};
-pub(crate) use engram_types::record::{decode_as, encode_as};
+pub use engram_types::record::{
+    BadRecord, Undecodable, decode, decode_as, encode, encode_as, encoded_bytes,
+};
 
 /// First byte of every key of the program itself in the metadata family; 01 is a group's.
 const PROGRAM: u8 = 0x00;
@@ -88,6 +90,7 @@ const DECISION: u8 = 0x16;
 const ID_PROPERTIES: u8 = 0x17;
 const DIRECTORY: u8 = 0x18;
 const DIRECTORY_ENTRY: u8 = 0x19;
+const CONFIG: u8 = 0x1a;
 
 const EDGE: u8 = 0x00;
 const REVERSE: u8 = 0x01;
@@ -164,6 +167,12 @@ pub fn programs(prefix: &str) -> KeyRange {
 #[must_use]
 pub fn state(partition: PartitionId) -> Vec<u8> {
     metadata(partition, STATE, &[])
+}
+
+/// The configuration of the partition's space, and its slots.
+#[must_use]
+pub fn config(partition: PartitionId) -> Vec<u8> {
+    metadata(partition, CONFIG, &[])
 }
 
 pub(crate) fn id_properties(partition: PartitionId) -> Vec<u8> {
@@ -494,6 +503,7 @@ pub(crate) fn all_source_removals(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(edges(partition, SOURCE_REMOVALS, &[]))
 }
 
+/// The name under which the properties of an edge enter the digest. Releases before 0.5 stored them there.
 #[must_use]
 pub fn edge_properties(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
     let relation = key.relation.as_str().as_bytes();
@@ -502,6 +512,14 @@ pub fn edge_properties(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
         EDGE_PROPERTIES,
         &[&key.from.0, &key.to.0, relation],
     )
+}
+
+/// As [`edge_properties`], of an edge's name, in the place of what `key` holds.
+pub(crate) fn put_edge_properties(key: &mut Vec<u8>, partition: PartitionId, name: &[u8]) {
+    key.clear();
+    key.extend_from_slice(&partition.0.to_be_bytes());
+    key.push(EDGE_PROPERTIES);
+    key.extend_from_slice(name);
 }
 
 #[must_use]

@@ -54,6 +54,7 @@ sections! {
         Edges: edges(super::EDGE),
         ReverseEdges: edges(super::REVERSE),
         SourceRemovals: edges(super::SOURCE_REMOVALS),
+        // Only the snapshots and log entries of earlier releases have them.
         EdgeProperties: edges(super::EDGE_PROPERTIES),
     }
     LocalChange {
@@ -94,6 +95,7 @@ sections! {
     }
     PartitionState {
         State: metadata(super::STATE),
+        Config: metadata(super::CONFIG),
         Marks: metadata(super::MARK),
         Adopted: metadata(super::ADOPTED),
         FoldConflicts: metadata(super::CONFLICT),

@@ -113,6 +113,7 @@ impl<'a> Kind<'a> {
                 Self::First
             }
             Section::State
+            | Section::Config
             | Section::Generations
             | Section::StandIns
             | Section::StoredLinks

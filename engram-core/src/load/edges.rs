@@ -1,4 +1,4 @@
-//! The edges of a load, their reverse keys and their properties.
+//! The edges of a load, and their reverse keys.
 //!
 //! Each observation is sorted twice, under the hashes of its ends in either order and then its relation.
 
@@ -48,7 +48,6 @@ impl Loader {
         self.edges.push(key, value);
         key[..2 * size_of::<MemoryHash>()].copy_from_slice([to.0, from.0].as_flattened());
         self.reverse_edges.push(key, &[]);
-        self.property_rows += u64::from(!properties.0.is_empty());
     }
 }
 
@@ -67,6 +66,9 @@ pub struct Edges {
     /// The evidence of the last edge and its encoded state. Most edges have the same.
     sums: Option<EvidenceSums>,
     state: Vec<u8>,
+    /// The packed properties of the current edge, and the name under which they are hashed.
+    properties: Vec<u8>,
+    properties_key: Vec<u8>,
 }
 
 impl Edges {
@@ -77,7 +79,27 @@ impl Edges {
             rows,
             sums: None,
             state: Vec::new(),
+            properties: Vec::new(),
+            properties_key: Vec::new(),
         }
+    }
+
+    /// Appends the encoding of `edges::Properties` without building its map, and returns their digest.
+    fn put_properties(&mut self, record: &mut Record) -> io::Result<u128> {
+        let encoded = &mut record.buffer;
+        encoded.clear();
+        encoded.extend(EMPTY_PROPERTIES);
+        for entry in PackedProperties(&self.properties).entries() {
+            let (key, value) = entry.map_err(io::Error::other)?;
+            append(encoded, &(key, LOAD_SEQUENCE, value));
+            encoded[1] += 1;
+        }
+        record.value.extend_from_slice(&encoded[1..]);
+        if encoded[..] == EMPTY_PROPERTIES {
+            return Ok(0);
+        }
+        keys::put_edge_properties(&mut self.properties_key, self.partition, &record.group);
+        Ok(record_digest(&self.properties_key, encoded, &[]))
     }
 }
 
@@ -90,6 +112,7 @@ impl Source for Edges {
             newest: self.stamp,
         };
         let to = &mut record.buffer;
+        self.properties.clear();
         let is_found = self.rows.next_group(&mut record.group, |row| {
             let row = Observation::decode(row)?;
             row.to.clone_into(to);
@@ -99,7 +122,7 @@ impl Source for Edges {
                 sums.sum_c += c;
                 sums.count += 1;
             }
-            Ok(())
+            merge(&mut self.properties, row.properties)
         })?;
         if !is_found {
             return Ok(false);
@@ -118,6 +141,7 @@ impl Source for Edges {
         keys::put_edge(&mut record.key, self.partition, ends, relation);
         let digest =
             edges::put_encoded_record(&mut record.value, ends, (&to[..], relation), &self.state);
+        let digest = digest.wrapping_add(self.put_properties(record)?);
         part.edge_digest = part.edge_digest.wrapping_add(digest);
         part.edges += 1;
         Ok(true)
@@ -145,30 +169,12 @@ impl Source for ReverseEdges {
     }
 }
 
-pub struct Properties {
-    rows: Merge,
-    key_prefix: Vec<u8>,
-    /// A record without properties, whose last byte is their number.
-    empty: Vec<u8>,
-}
-
+/// The version of a record, and the number of its properties.
+const EMPTY_PROPERTIES: [u8; 2] = [1, 0];
 const _: () = assert!(
     crate::limits::EDGE_PROPERTIES_MAX < 0x80,
     "the number fits one byte"
 );
-
-impl Properties {
-    pub fn new(partition: PartitionId, rows: Merge) -> Self {
-        Self {
-            rows,
-            key_prefix: keys::all_edge_properties(partition).start,
-            empty: keys::encode(&edges::Properties::written(
-                LOAD_SEQUENCE,
-                Default::default(),
-            )),
-        }
-    }
-}
 
 /// Adds the packed properties of a later observation, which win.
 fn merge(properties: &mut Vec<u8>, later: &[u8]) -> io::Result<()> {
@@ -186,33 +192,4 @@ fn merge(properties: &mut Vec<u8>, later: &[u8]) -> io::Result<()> {
         *properties = PackedProperties::pack(&values);
     }
     Ok(())
-}
-
-impl Source for Properties {
-    fn next(&mut self, record: &mut Record, part: &mut LoadPart) -> io::Result<bool> {
-        let packed = &mut record.buffer;
-        packed.clear();
-        while packed.is_empty() {
-            // An observation starts with the length of its properties.
-            while matches!(self.rows.peek(), Some((_, [0, ..]))) {
-                self.rows.advance()?;
-            }
-            let add = |row: &[u8]| merge(packed, Observation::decode(row)?.properties);
-            if !self.rows.next_group(&mut record.group, add)? {
-                return Ok(false);
-            }
-        }
-        record.key.clone_from(&self.key_prefix);
-        record.key.extend_from_slice(&record.group);
-        // The encoding of `edges::Properties`, without building its map.
-        record.value.clone_from(&self.empty);
-        for entry in PackedProperties(packed).entries() {
-            let (key, value) = entry.map_err(io::Error::other)?;
-            append(&mut record.value, &(key, LOAD_SEQUENCE, value));
-            record.value[self.empty.len() - 1] += 1;
-        }
-        let digest = record_digest(&record.key, &record.value, &[]);
-        part.edge_digest = part.edge_digest.wrapping_add(digest);
-        Ok(true)
-    }
 }

@@ -9,7 +9,7 @@ use engram_sort::Sorted;
 
 use super::Loader;
 use super::change_log::ChangeLog;
-use super::edges::{Edges, Properties, ReverseEdges};
+use super::edges::{Edges, ReverseEdges};
 use super::history::Undos;
 use super::memories::{Memories, Vectors};
 use crate::command::{Load, LoadId};
@@ -46,7 +46,6 @@ enum Kind {
     Memories,
     Vectors,
     Edges,
-    Properties,
     ReverseEdges,
     ChangeLog(ClientId),
     Undos,
@@ -111,7 +110,6 @@ impl Rows {
                 rows: self.vectors.merge()?,
             }),
             Kind::Edges => Box::new(Edges::new(partition, stamp, self.edges.merge()?)),
-            Kind::Properties => Box::new(Properties::new(partition, self.edges.merge()?)),
             Kind::ReverseEdges => Box::new(ReverseEdges {
                 partition,
                 rows: self.reverse_edges.merge()?,
@@ -148,7 +146,6 @@ impl SealedLoad {
         // The first two can refuse the rows.
         let mut kinds = vec![
             (Kind::Memories, memories),
-            (Kind::Properties, loader.property_rows),
             (Kind::Edges, edges),
             (Kind::ReverseEdges, edges),
             (Kind::Vectors, rows.vectors.records()),
@@ -244,7 +241,7 @@ impl LoadJob {
         let (family, table_use) = match self.kind {
             Kind::Memories => (Family::Memories, TableUse::Lookups { records }),
             Kind::Vectors => (Family::Vectors, TableUse::Lookups { records }),
-            Kind::Edges | Kind::Properties => (Family::Edges, TableUse::Lookups { records }),
+            Kind::Edges => (Family::Edges, TableUse::Lookups { records }),
             Kind::ReverseEdges | Kind::Undos | Kind::ChangeLog(_) => {
                 (Family::Edges, TableUse::ShortScans)
             }

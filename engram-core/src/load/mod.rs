@@ -68,7 +68,6 @@ pub struct Loader {
     vectors: Sorter,
     edges: Sorter,
     reverse_edges: Sorter,
-    property_rows: u64,
     buffer: Vec<u8>,
 }
 
@@ -86,7 +85,6 @@ impl Loader {
             vectors: Sorter::default(),
             edges: Sorter::default(),
             reverse_edges: Sorter::default(),
-            property_rows: 0,
             buffer: Vec::new(),
         }
     }

@@ -36,7 +36,7 @@ use crate::types::{EdgeContext, MarkId, PartitionId, Sequence};
 /// The room that a batch takes at once, so that it is not copied while it grows.
 const OPS_PER_COMMAND: usize = 8;
 const OPS_PER_MEMORY: usize = 3;
-const OPS_PER_EDGE: usize = 6;
+const OPS_PER_EDGE: usize = 4;
 
 /// Why a command was not applied. All of these stop the replica: the log holds what this program
 /// or this disk cannot follow.
@@ -285,8 +285,8 @@ impl Partition {
         };
         batch.append(before);
         batch.append(std::mem::take(&mut last.batch));
-        let state = keys::encode(&*last.state);
-        batch.put(Family::Metadata, keys::state(self.id), state);
+        let stored = Arc::clone(&self.published.read().state);
+        last.state.write(Some(&stored), self.id, &mut batch);
         let mut loaded = None;
         if last.changes.load.is_some() {
             loaded = Some(self.index_load(applier)?);
@@ -340,10 +340,8 @@ impl Partition {
         self.change_tracker.conflicts.push(&changed);
         // Readers need not wait while the records are freed.
         drop(published);
-        if let (Some(columns), [only]) = (columns, &run[..])
-            && let Some(records) = changed.changes[0].new_records()
-        {
-            columns.follow(records, &only.state);
+        if let (Some(columns), [only]) = (columns, &run[..]) {
+            columns.follow(changed.changes[0].new_records(), &only.state);
         }
         self.change_tracker.conflicts.compact();
         Ok(run.into_iter().map(|done| done.applied).collect())
@@ -384,7 +382,7 @@ impl Partition {
         if changes.load.is_some() || changes.subjects().next().is_some() {
             published.last_change = sequence;
         }
-        let mut edges = changes.edges.values().filter_map(|it| it.now());
+        let mut edges = changes.edges.values().filter_map(|it| it.record.now());
         if edges.any(|it| it.state.contributions().nth(1).is_some()) {
             published.last_foldable = sequence;
         }

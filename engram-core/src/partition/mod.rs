@@ -24,6 +24,7 @@
 //! | `maintenance` | Purges, folding, scrubs, usage, and changes of model or codes |
 //! | `checkpoint` | The indexes in files |
 //! | `history` | The change feed, past states, branches and merges |
+//! | `migrate` | Converts the records of earlier releases |
 //! | `device_sync` | Versions and queues for devices |
 //! | `transaction` | The reads and the commit of a query |
 //! | `transfer` | A whole partition in or out: snapshots, backups and loads |
@@ -37,6 +38,7 @@ mod evaluate;
 mod history;
 mod indexes;
 mod maintenance;
+mod migrate;
 mod open;
 mod overlay;
 mod reads;

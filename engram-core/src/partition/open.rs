@@ -290,6 +290,7 @@ impl Partition {
         sources: Sources<'_>,
         (options, parents): (PartitionOptions, Parents<'_>),
     ) -> Result<Opened, OpenError> {
+        Self::convert(&storage, id)?;
         super::maintenance::switch::finish(&*storage, id)?;
         Self::sweep_unfinished_vectors(&*storage, id)?;
         let view = storage.view();
@@ -406,7 +407,7 @@ impl Partition {
         let generation = first_generation(state);
         let key = keys::generation(id, generation.number);
         batch.put(Family::Metadata, key, generation.encode());
-        batch.put(Family::Metadata, keys::state(id), keys::encode(&*state));
+        state.write(None, id, batch);
         published.history.write(&History::default(), id, batch);
         Arc::new(self)
     }
@@ -535,8 +536,7 @@ impl Partition {
             return Err(OpenError::Incomplete { partition: id });
         }
         let metadata = Family::Metadata;
-        let state: StateRecord = read::record(reader, metadata, &keys::state(id), "the state")?
-            .ok_or(OpenError::Missing { partition: id })?;
+        let state = StateRecord::read(reader, id)?.ok_or(OpenError::Missing { partition: id })?;
         let split = read::split_state(reader, id)?;
         if split.stage == SplitStage::Filling {
             // Its records do not fit together before the last page.

@@ -329,10 +329,10 @@ fn records_of_another_kind_are_refused() {
     .encode();
     assert!(EdgeRecord::decode(&bytes).is_ok());
     let mut newer = bytes.clone();
-    newer[0] = 2;
+    newer[0] = 3;
     assert_eq!(
         EdgeRecord::decode(&newer),
-        Err(RecordError::Version { found: 2 })
+        Err(RecordError::Version { found: 3 })
     );
     let mut longer = bytes;
     longer.push(0);

@@ -1,6 +1,6 @@
 //! The conflict keys of a command's changes. Locks store them, so they are a function of the log alone.
 
-use super::ChangeSet;
+use super::{ChangeSet, TouchedEdge};
 use crate::edges::{EdgeRecord, Properties};
 use crate::partition::indexes::attributes::{Indexed, MemoryChange};
 use crate::partition::records::borrowed::Fields;
@@ -29,11 +29,12 @@ struct Collector {
 impl ChangeSet {
     pub(crate) fn conflict_keys(&self) -> WriteKeys {
         let mut collector = Collector::default();
-        let (mut memories, mut edges) = (self.indexed.attributes.iter(), self.changed_edge_keys());
+        let mut memories = self.indexed.attributes.iter();
+        let mut edges = self.edges.iter().filter(|it| it.1.is_changed());
         let by_record = std::iter::from_fn(|| {
             match memories.next() {
                 Some(change) => collector.memory(change),
-                None => collector.edge(self, edges.next()?),
+                None => collector.edge(edges.next()?),
             }
             Some(std::mem::take(&mut collector.keys))
         });
@@ -100,14 +101,15 @@ impl Collector {
         }
     }
 
-    fn edge(&mut self, changes: &ChangeSet, key: &EdgeKey) {
-        let (edge, none) = (changes.edges.get(key), Properties::default());
-        let records = edge.map_or([None; 2], |it| [it.before(), it.now()]);
+    fn edge(&mut self, (key, edge): (&EdgeKey, &TouchedEdge)) {
+        let (records, none) = (
+            [edge.record.before(), edge.record.now()],
+            Properties::default(),
+        );
         let evidence = |it: &EdgeRecord| Some(it.state.value()).filter(|it| it.is_live());
         let [before, after] = records.map(|it| it.and_then(evidence));
-        let properties = changes.edge_properties.get(key);
-        let [old, new] = (properties.map_or([None; 2], |it| [it.before(), it.now()]))
-            .map(|it| it.unwrap_or(&none));
+        let [old, new] =
+            [edge.properties.before(), edge.properties.now()].map(|it| it.unwrap_or(&none));
         // Folding changes records, but nothing that readers see.
         if before == after && old.has_values_of(new, Release::CURRENT) {
             return;

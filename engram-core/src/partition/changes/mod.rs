@@ -18,14 +18,13 @@ mod tests;
 mod touched;
 mod tracker;
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(super) use edge_map::EdgeMap;
 pub use ring::ChangePin;
 pub(super) use ring::{Run, Runs};
-pub(super) use touched::Touched;
+pub(super) use touched::{Touched, TouchedEdge};
 pub(super) use tracker::{Change, ChangeTracker, ChangedKeys};
 
 use super::indexes::attributes::MemoryChange;
@@ -37,7 +36,6 @@ use super::records::history::Entry;
 use super::records::{LoadRecord, MemoryRecord, VectorRecord};
 use crate::by_hash::ByHash;
 use crate::command::PartitionCommand;
-use crate::edges::{EdgeRecord, Properties};
 use crate::history::{EdgeImage, Origin, Subject};
 use crate::index::VectorId;
 use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, MemoryHash, MemoryId, OverlayDot};
@@ -70,8 +68,7 @@ pub struct ChangeSet {
     pub purged: BTreeSet<Subject>,
     pub merge_conflicts: Vec<Entry>,
 
-    pub edges: EdgeMap<Touched<EdgeRecord>>,
-    pub edge_properties: EdgeMap<Touched<Properties>>,
+    pub edges: EdgeMap<TouchedEdge>,
     /// The ids of the sources of edges.
     pub sources: ByHash<MemoryId>,
     /// Edges whose evidence a merge or a sync has replaced.
@@ -126,12 +123,7 @@ impl ChangeSet {
     /// ends. Conflict keys need the old edges.
     pub fn shrink(&mut self) {
         self.memories.retain(|_, it| it.shrink());
-        // The columns take an edge of a commit from both of its records.
-        if !self.is_commit {
-            self.edge_properties.retain(|_, it| it.is_changed());
-            self.edges
-                .retain(|key, it| it.is_changed() || self.edge_properties.get(key).is_some());
-        }
+        self.edges.retain(|_, it| it.is_changed());
     }
 
     /// The memories that are changed, or whose history is erased.
@@ -203,14 +195,12 @@ impl ChangeSet {
     }
 
     /// Ascending: the edges whose evidence or properties change.
-    fn changed_edge_keys(&self) -> impl Iterator<Item = &EdgeKey> {
-        let mut edges = changed_keys(&self.edges).peekable();
-        let mut properties = changed_keys(&self.edge_properties).peekable();
-        std::iter::from_fn(move || {
-            let order = edges.peek().zip(properties.peek()).map(|(a, b)| a.cmp(b));
-            let edge = edges.next_if(|_| order.is_none_or(Ordering::is_le));
-            edge.or(properties.next_if(|_| order.is_none_or(Ordering::is_ge)))
-        })
+    pub(crate) fn changed_edge_keys(&self) -> impl Iterator<Item = &EdgeKey> {
+        self.edge_keys(TouchedEdge::is_changed)
+    }
+
+    fn edge_keys(&self, is_chosen: fn(&TouchedEdge) -> bool) -> impl Iterator<Item = &EdgeKey> {
+        (self.edges.iter()).filter_map(move |(key, it)| is_chosen(it).then_some(key))
     }
 
     /// The memories and edges whose records change.
@@ -220,28 +210,25 @@ impl ChangeSet {
         (memories.map(|(hash, _)| Subject::Memory(*hash))).chain(edges.map(Subject::Edge))
     }
 
-    /// The records of [`Self::subjects`], if the command has read both of each edge.
-    pub(crate) fn new_records(&self) -> Option<NewRecords<'_>> {
-        if !self.edges.keys().eq(self.edge_properties.keys()) {
-            return None;
-        }
-        let properties = self.edge_properties.values();
-        let edges = (self.edges.iter().zip(properties))
-            .filter(|((_, edge), it)| edge.is_changed() || it.is_changed());
+    /// The records of [`Self::subjects`].
+    pub(crate) fn new_records(&self) -> NewRecords<'_> {
         let memories = self.memories.iter().filter(|it| it.1.is_changed());
-        Some(NewRecords {
+        let edges = self.edges.iter().filter(|it| it.1.is_changed());
+        NewRecords {
             memories: memories.map(|(hash, it)| (*hash, it.now())).collect(),
             edges: edges
-                .map(|((key, edge), it)| (key, edge.now(), it.now()))
+                .map(|(key, it)| (key, it.record.now(), it.properties.now()))
                 .collect(),
-        })
+        }
     }
 
     /// Memories that come, go, or whose out-edges change.
     pub(crate) fn graph_sources(&self) -> impl Iterator<Item = MemoryHash> {
         let memories = self.memories.iter();
         let memories = memories.filter(|(_, it)| it.existed() != it.now().is_some());
-        let sources = changed_keys(&self.edges).map(|key| key.from);
+        let sources = self
+            .edge_keys(|it| it.record.is_changed())
+            .map(|key| key.from);
         let mut last = None;
         let hashes = memories.map(|(hash, _)| *hash).chain(sources);
         hashes.filter(move |hash| last.replace(*hash) != Some(*hash))
@@ -249,10 +236,7 @@ impl ChangeSet {
 
     /// Memories to which an edge changes.
     pub(crate) fn graph_targets(&self) -> impl Iterator<Item = MemoryHash> {
-        changed_keys(&self.edges).map(|key| key.to)
+        self.edge_keys(|it| it.record.is_changed())
+            .map(|key| key.to)
     }
-}
-
-fn changed_keys<T>(records: &EdgeMap<Touched<T>>) -> impl Iterator<Item = &EdgeKey> {
-    (records.iter()).filter_map(|(key, it)| it.is_changed().then_some(key))
 }

@@ -1,5 +1,5 @@
-use super::{Change, ChangeSet, ChangeTracker, Touched};
-use crate::edges::Properties;
+use super::{Change, ChangeSet, ChangeTracker, Touched, TouchedEdge};
+use crate::edges::{Properties, StoredEdge};
 use crate::storage::{Batch, Family};
 use crate::types::{EdgeKey, MemoryHash, Relation, Sequence};
 
@@ -36,10 +36,15 @@ fn followers_get_every_change_or_no_answer() {
         to: MemoryHash::of(to),
         relation: Relation::new("cites").unwrap(),
     };
-    let [mut changed, read] = [0, 0].map(|it| Touched::found(Properties::default(), it));
-    changed.set(None);
+    let [mut changed, read] = [(); 2].map(|()| {
+        TouchedEdge::from(StoredEdge {
+            record: None,
+            properties: Some(Properties::default()),
+        })
+    });
+    changed.properties.set(None);
     let mut changes = ChangeSet {
-        edge_properties: [(edge("changed"), changed), (edge("read"), read)].into(),
+        edges: [(edge("changed"), changed), (edge("read"), read)].into(),
         ..ChangeSet::default()
     };
     let (tracker, [first, second, third]) = (ChangeTracker::default(), [1, 2, 3].map(Sequence));
@@ -59,7 +64,12 @@ fn followers_get_every_change_or_no_answer() {
     assert_eq!(*keys.lock(), None);
 
     changes.shrink();
-    assert!(changes.edge_properties.keys().eq([&edge("changed")]));
+    assert!(changes.edges.keys().eq([&edge("changed")]));
     // Conflict keys name the old values.
-    assert!(changes.edge_properties[&edge("changed")].before().is_some());
+    assert!(
+        changes.edges[&edge("changed")]
+            .properties
+            .before()
+            .is_some()
+    );
 }

@@ -1,5 +1,29 @@
 //! A record that a command looked at: as it was, and as the command leaves it.
 
+use crate::edges::{EdgeRecord, Properties, StoredEdge};
+
+/// The two parts of an edge's record, each of which has its own share in the digest.
+#[derive(Debug)]
+pub struct TouchedEdge {
+    pub record: Touched<EdgeRecord>,
+    pub properties: Touched<Properties>,
+}
+
+impl From<StoredEdge> for TouchedEdge {
+    fn from(StoredEdge { record, properties }: StoredEdge) -> Self {
+        Self {
+            record: record.map_or_else(Touched::absent, |it| Touched::found(it, 0)),
+            properties: properties.map_or_else(Touched::absent, |it| Touched::found(it, 0)),
+        }
+    }
+}
+
+impl TouchedEdge {
+    pub fn is_changed(&self) -> bool {
+        self.record.is_changed() || self.properties.is_changed()
+    }
+}
+
 #[derive(Debug)]
 pub struct Touched<T> {
     /// What the stored record gives to its digest; 0 when there is none. An edge is hashed only once it has changed.

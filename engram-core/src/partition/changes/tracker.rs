@@ -8,8 +8,8 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use super::ChangeSet;
 use super::ring::ChangeRing;
-use super::{ChangeSet, changed_keys};
 use crate::limits::{CHANGES_FOLLOWED_MAX, SPLIT_CHANGED_KEYS_MAX};
 use crate::storage::{Batch, BatchOp, Family};
 use crate::types::{EdgeKey, MemoryHash, Sequence};
@@ -66,7 +66,10 @@ impl Ring {
                 Some(_) => Change::Memory(it.hash),
             });
         }
-        for key in run.iter().flat_map(|it| changed_keys(&it.edge_properties)) {
+        for key in run
+            .iter()
+            .flat_map(|it| it.edge_keys(|it| it.properties.is_changed()))
+        {
             self.push(Change::EdgeProperties(key.clone()));
         }
         if self.from > Some(self.asked) {

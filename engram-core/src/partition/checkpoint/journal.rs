@@ -1,8 +1,8 @@
 //! What commands have changed since the checkpoint, in the store of one replica.
 //!
-//! An entry is written with each run of commands that changes records. It names the memories, with what the indexes
-//! held of them before; a start reads the rest from the records. Entries are chained by the records' digests, so a
-//! gap shows, whatever caused it. A checkpoint deletes the entries up to its own sequence.
+//! An entry is written with each run of commands that changes records. It names the edges, and the memories with what the
+//! indexes held of them before; a start reads the rest from the records. Each entry says by how much it has changed the
+//! records' digests, so a gap shows, whatever caused it. A checkpoint deletes the entries up to its own sequence.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,7 +21,7 @@ use crate::partition::indexes::text_index::{IndexedText, TextChange};
 use crate::partition::records::{StateRecord, read};
 use crate::planted;
 use crate::storage::{Batch, Durability, Family, Reader, Storage, StorageError};
-use crate::types::{MemoryHash, PartitionId, Sequence};
+use crate::types::{EdgeKey, MemoryHash, PartitionId, Sequence};
 
 /// So many labels and properties, terms, components of vectors, or bytes of an entry count as one change.
 const ENTRIES_PER_CHANGE: usize = 4;
@@ -39,15 +39,26 @@ pub struct Journal {
 
 /// `A` and `T` are what the attribute index and the keyword index held of a memory.
 #[derive(Serialize, Deserialize)]
-struct Entry<A, T> {
-    before: Digests,
-    after: Digests,
-    attributes: Vec<(MemoryHash, Option<A>)>,
+struct Entry<A, T, E> {
+    /// What the run has added to [`Digests::sum`].
+    growth: [u8; 8],
+    /// Whether there were arrays, and whether there were columns or declared indexes.
+    followers: (bool, bool),
+    /// Each changed memory, without an image if its attributes stay.
+    attributes: Vec<(MemoryHash, Option<Option<A>>)>,
     text: Vec<(MemoryHash, Option<T>)>,
-    /// The notes of the arrays and their targets. `None` if there were no arrays.
-    notes: Option<[Vec<MemoryHash>; 2]>,
-    /// For the change logs of the columns and the declared indexes. `None` if there were neither.
-    subjects: Option<Vec<Subject>>,
+    /// Empty without followers.
+    edges: Vec<E>,
+}
+
+/// The version of an entry.
+const VERSION: u8 = 2;
+
+impl Digests {
+    /// A short digest that is a sum over the records too.
+    fn sum(self) -> u64 {
+        self.0.wrapping_add(self.1) as u64
+    }
 }
 
 /// Changes that so many vectors count as.
@@ -71,6 +82,11 @@ fn memory_changes(IndexChanges { attributes, text }: &IndexChanges) -> u64 {
     (attributes.len() + parts) as u64
 }
 
+/// The arrays note both ends of an edge.
+fn edge_changes<A, T, E>(entry: &Entry<A, T, E>) -> u64 {
+    u64::from(entry.followers.0) * 2 * entry.edges.len() as u64 / EDGES_PER_CHANGE
+}
+
 impl Journal {
     /// Notes a run of commands between two states, and returns how many changes it counts as. Without `batch` there is
     /// no entry.
@@ -78,7 +94,7 @@ impl Journal {
         &mut self,
         run: &[&ChangeSet],
         (partition, [before, after]): (PartitionId, [&StateRecord; 2]),
-        (takes_notes, has_columns): (bool, bool),
+        followers: (bool, bool),
         batch: &mut Batch,
     ) -> u64 {
         let mut changes = 0;
@@ -98,26 +114,24 @@ impl Journal {
             return changes;
         }
         let attributes = run.iter().flat_map(|it| &it.indexed.attributes);
-        let attributes = attributes.filter(|it| it.before != it.after);
-        let notes = takes_notes.then(|| {
-            let mut sources = Vec::from_iter(run.iter().flat_map(|it| it.graph_sources()));
-            let mut targets = Vec::from_iter(run.iter().flat_map(|it| it.graph_targets()));
-            sources.dedup();
-            targets.dedup();
-            [sources, targets]
-        });
         let text = run.iter().flat_map(|it| &it.indexed.text);
+        let followed = run.iter().filter(|_| followers != (false, false));
         let entry = Entry {
-            before,
-            after,
-            attributes: attributes.map(|it| (it.hash, it.before.as_ref())).collect(),
+            growth: after.sum().wrapping_sub(before.sum()).to_le_bytes(),
+            followers,
+            attributes: attributes
+                .map(|it| {
+                    (
+                        it.hash,
+                        (it.before != it.after).then_some(it.before.as_ref()),
+                    )
+                })
+                .collect(),
             text: text.map(|it| (it.hash, it.before.as_ref())).collect(),
-            notes,
-            subjects: has_columns.then(|| run.iter().flat_map(|it| it.subjects()).collect()),
+            edges: followed.flat_map(|it| it.changed_edge_keys()).collect(),
         };
-        let notes: usize = entry.notes.iter().flatten().map(Vec::len).sum();
-        let bytes = keys::encode(&entry);
-        changes += 1 + (bytes.len() / BYTES_PER_CHANGE) as u64 + notes as u64 / EDGES_PER_CHANGE;
+        let bytes = keys::encode_as(VERSION, &entry);
+        changes += 1 + (bytes.len() / BYTES_PER_CHANGE) as u64 + edge_changes(&entry);
         batch.put(
             Family::Metadata,
             keys::journal_entry(partition, sequence.0),
@@ -133,15 +147,17 @@ pub(super) fn replay(
     head: &Head,
     (reader, state): (&dyn Reader, &StateRecord),
 ) -> io::Result<u64> {
-    let (id, mut digests, mut count) = (head.owner.0, head.digests, 0);
+    let (id, mut sum, mut count) = (head.owner.0, head.digests.sum(), 0);
     let range = keys::journal(id).after(&keys::journal_entry(id, head.sequence.0));
     let mut images: BTreeMap<MemoryHash, Images> = BTreeMap::new();
     for record in read::range(reader, Family::Metadata, &range) {
-        let entry = keys::decode(&record.map_err(io::Error::other)?.1);
-        let entry: Entry<Indexed, IndexedText> = entry.map_err(io::Error::other)?;
-        ensure(entry.before == digests, "the journal has a gap")?;
-        (digests, count) = (entry.after, count + 1);
-        for (hash, before) in entry.attributes {
+        let entry = keys::decode_as(VERSION, &record.map_err(io::Error::other)?.1);
+        let entry: Entry<Indexed, IndexedText, EdgeKey> = entry.map_err(io::Error::other)?;
+        sum = sum.wrapping_add(u64::from_le_bytes(entry.growth));
+        count += 1 + edge_changes(&entry);
+        follow(indexes, &entry, state.sequence);
+        let changed = entry.attributes.into_iter();
+        for (hash, before) in changed.filter_map(|it| Some((it.0, it.1?))) {
             let image = &mut images.entry(hash).or_default().attributes;
             if image.is_none() || planted!("journal-replays-last-image") {
                 *image = Some(before);
@@ -150,30 +166,14 @@ pub(super) fn replay(
         for (hash, before) in entry.text {
             images.entry(hash).or_default().text.get_or_insert(before);
         }
-        match &entry.subjects {
-            Some(subjects) => indexes.declared.note(subjects.iter().cloned(), None),
-            None => indexes.declared.discard(),
-        }
-        match entry.subjects {
-            Some(subjects) => indexes.columns.note(subjects),
-            None => indexes.columns.discard(),
-        }
-        match entry.notes {
-            Some([touched, targets]) => {
-                count += (touched.len() + targets.len()) as u64 / EDGES_PER_CHANGE;
-                indexes.graph.note(touched, state.sequence);
-                indexes.graph.note_targets(targets, state.sequence);
-            }
-            None => indexes.graph.let_go(),
-        }
     }
-    ensure(
-        digests == Digests::of(state),
-        "the records have changed without a journal",
-    )?;
+    ensure(sum == Digests::of(state).sum(), "the journal has a gap")?;
     let mut changes = IndexChanges::default();
     for (hash, images) in images {
         let record = read::memory(reader, id, hash).map_err(io::Error::other)?;
+        if (images.attributes.as_ref()).is_some_and(|it| it.is_some() != record.is_some()) {
+            indexes.graph.note([hash], state.sequence);
+        }
         changes
             .attributes
             .extend(images.attributes.map(|before| MemoryChange {
@@ -192,6 +192,28 @@ pub(super) fn replay(
         changes.text.clear();
     }
     Ok(count)
+}
+
+/// Tells the indexes that read the changed records by themselves which those are.
+fn follow<A, T>(indexes: &mut RecordIndexes, entry: &Entry<A, T, EdgeKey>, sequence: Sequence) {
+    let (edges, (has_arrays, has_columns)) = (entry.edges.iter(), entry.followers);
+    let memories = entry.attributes.iter().map(|it| Subject::Memory(it.0));
+    let subjects = memories.chain(edges.clone().cloned().map(Subject::Edge));
+    if has_columns {
+        indexes.declared.note(subjects.clone(), None);
+        indexes.columns.note(subjects);
+    } else {
+        indexes.declared.discard();
+        indexes.columns.discard();
+    }
+    if has_arrays {
+        indexes
+            .graph
+            .note(edges.clone().map(|it| it.from), sequence);
+        indexes.graph.note_targets(edges.map(|it| it.to), sequence);
+    } else {
+        indexes.graph.let_go();
+    }
 }
 
 /// What each index of the checkpoint holds of a memory; `None` where that has not changed.

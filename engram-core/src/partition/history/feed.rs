@@ -296,7 +296,7 @@ impl Partition {
             }
             if view.visible(*hash)?.is_none() {
                 let range = keys::out_edges(self.id, *hash);
-                for record in read::range(&*view.reader, Family::Edges, &range) {
+                for record in read::edges(&*view.reader, &range) {
                     found.extend(Some(read::decode_edge(&record?.1)?.to).filter(&is_wanted));
                 }
             }

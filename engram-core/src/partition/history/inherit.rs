@@ -123,11 +123,9 @@ impl Inheritance {
             let inherited = self.parent.record(hash, self.state.sequence)?;
             self.replace_memory(hash, inherited.as_ref(), own.as_ref());
         }
-        for table in [Table::Edges, Table::EdgeProperties] {
-            for named in tables::stored(store, branch, table, (&[], None)) {
-                let key = parse_edge_name(table, &named?.0);
-                self.note_edge(&key.ok_or_else(|| read::bad_key("an edge"))?);
-            }
+        for named in tables::stored(store, branch, Table::Edges, (&[], None)) {
+            let key = parse_edge_name(Table::Edges, &named?.0);
+            self.note_edge(&key.ok_or_else(|| read::bad_key("an edge"))?);
         }
         Ok(())
     }

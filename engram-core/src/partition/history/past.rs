@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use super::loaded::{BEFORE_LOAD, is_before_load};
 use super::tables::{self, Layer, Named, Names};
-use crate::edges::{EdgeRecord, EdgeState, Properties};
-use crate::history::EdgeImage;
+use crate::edges::{EdgeRecord, EdgeState, Properties, StoredEdge};
 use crate::keys::history::Table;
 use crate::keys::{self, KeyRange};
 use crate::partition::records::history::{EdgeUndo, MemoryUndo};
@@ -50,34 +49,29 @@ impl Past {
                 (MemoryRecord::decode(&value)?.memory.version <= self.at).then_some(value)
             }
             Table::Edges => {
-                let EdgeRecord { to, state } = read::decode_edge(&value)?;
-                let state = state.value().sums().map(|sums| EdgeState::inherited(&sums));
-                state.map(|state| EdgeRecord { to, state }.encode())
+                let StoredEdge { record, properties } = read::decode_stored_edge(Some(&value))?;
+                let record = record.and_then(|EdgeRecord { to, state }| {
+                    let state = EdgeState::inherited(&state.value().sums()?);
+                    Some(EdgeRecord { to, state })
+                });
+                let properties = properties.map(Properties::into_inherited);
+                StoredEdge { record, properties }.encode()
             }
             Table::ReverseEdges => Some(value),
-            Table::EdgeProperties => Some(keys::encode(
-                &decode::<Properties>(&value)?.into_inherited(),
-            )),
         })
     }
 
     /// The value that the first undo record after `at` stands for.
     fn undone(&self, table: Table, undo: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        let edge = || Ok::<_, StorageError>(decode::<EdgeUndo>(undo)?.before);
         Ok(match table {
             Table::Memories => match decode::<MemoryUndo>(undo)?.before {
                 Some(before) => self.unchanged(table, before)?,
                 None => None,
             },
-            Table::Edges => edge()?.map(|EdgeImage { to, evidence, .. }| {
-                let state = EdgeState::inherited(&evidence);
-                EdgeRecord { to, state }.encode()
-            }),
+            Table::Edges => (decode::<EdgeUndo>(undo)?.before)
+                .and_then(|it| StoredEdge::inherited(it.to, &it.evidence, it.properties).encode()),
             // Readers look at the edge itself, so a reverse key too many does no harm.
             Table::ReverseEdges => Some(keys::encode(&())),
-            Table::EdgeProperties => edge()?
-                .filter(|edge| !edge.properties.is_empty())
-                .map(|edge| keys::encode(&Properties::inherited(&edge.properties))),
         })
     }
 

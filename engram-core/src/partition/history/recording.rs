@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use crate::command::PartitionCommand;
-use crate::edges::{EdgeRecord, Properties};
 use crate::history::Subject;
 use crate::keys;
 use crate::keys::history::Table;
-use crate::partition::changes::{EdgeMap, Touched};
+use crate::partition::changes::{EdgeMap, TouchedEdge};
+use crate::partition::records::digest;
 use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, MemoryUndo, Settings,
 };
-use crate::partition::records::{digest, read};
 use crate::partition::writes::read_ahead::OPS_AHEAD;
 use crate::partition::writes::step::{Step, replace};
 use crate::storage::{Family, StorageError};
@@ -100,16 +99,15 @@ impl Step<'_> {
         let changed = self.changes.changed_edges(command);
         entries.reserve(changed.len());
         let edges = std::mem::take(&mut self.changes.edges);
-        let properties = std::mem::take(&mut self.changes.edge_properties);
         let mut removals = Vec::new();
         {
-            let (mut edge_of, mut properties_of) = (in_order(&edges), in_order(&properties));
+            let mut edge_of = in_order(&edges);
             let mut rest = changed.into_iter();
             while !rest.as_slice().is_empty() {
                 let next = rest.as_slice().iter().take(OPS_AHEAD.get());
                 self.read_sources_ahead(next.map(|it| it.0.from));
                 for (key, writer) in rest.by_ref().take(OPS_AHEAD.get()) {
-                    if self.record_edge(&key, edge_of(&key), properties_of(&key), &mut removals)? {
+                    if self.record_edge(&key, edge_of(&key), &mut removals)? {
                         entries.push(Entry::Changed(Subject::Edge(key), writer));
                     }
                 }
@@ -120,7 +118,7 @@ impl Step<'_> {
         for (_, key) in removals {
             self.put_history(key, keys::encode(&()));
         }
-        (self.changes.edges, self.changes.edge_properties) = (edges, properties);
+        self.changes.edges = edges;
         entries.append(&mut self.changes.merge_conflicts);
         self.append_to_log(entries)
     }
@@ -168,11 +166,9 @@ impl Step<'_> {
     fn record_edge(
         &mut self,
         key: &EdgeKey,
-        edge: Option<&Touched<EdgeRecord>>,
-        properties: Option<&Touched<Properties>>,
+        edge: Option<&TouchedEdge>,
         removals: &mut Vec<(MemoryHash, Vec<u8>)>,
     ) -> Result<bool, StorageError> {
-        let mut unread = Touched::absent();
         let mut undo = EdgeUndo {
             from: None,
             before: None,
@@ -185,14 +181,9 @@ impl Step<'_> {
             || !self.changes.purged.is_empty()
                 && self.changes.purged.contains(&Subject::Edge(key.clone()));
         let mut is_removed = false;
-        if !is_purged {
+        if let Some(edge) = edge.filter(|_| !is_purged) {
             undo.from = self.source_id(key.from)?;
-            if edge.is_none()
-                && let Some(stored) = read::edge(self.reader, partition, key)?
-            {
-                unread = Touched::found(stored, 0);
-            }
-            let change = self.images(key, edge.unwrap_or(&unread), properties)?;
+            let change = self.images(key, edge);
             undo.is_reset = change.has_lost_evidence;
             if !change.is_visible(self.release) {
                 return Ok(false);

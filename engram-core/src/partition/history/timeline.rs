@@ -70,9 +70,7 @@ impl PartitionView {
 impl Timeline {
     /// Any partition of the group.
     pub fn open(store: &Arc<dyn Reader>, partition: PartitionId) -> Result<Self, HistoryError> {
-        let state = keys::state(partition);
-        let state: Option<StateRecord> =
-            read::record(&**store, Family::Metadata, &state, "the state")?;
+        let state = StateRecord::read(&**store, partition)?;
         let installing = store.get(Family::Metadata, &keys::installing(partition))?;
         let state = state.filter(|_| installing.is_none());
         let StateRecord {

@@ -471,9 +471,8 @@ impl Note {
         }
         let mut edges = Vec::new();
         let range = keys::out_edges(view.partition, memory);
-        for entry in read::range(&*view.reader, Family::Edges, &range) {
+        for entry in read::edges(&*view.reader, &range) {
             let (key, value) = entry?;
-            let key = keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?;
             edges.extend(StoredEdge::of(key, &read::decode_edge(&value)?));
         }
         let exists = (view.record(memory)?).is_some_and(|it| !is_schema(&it.memory));

@@ -10,7 +10,6 @@ use crate::partition::Partition;
 use crate::partition::reads::view::{PartitionView, ReadError};
 use crate::partition::records::history::Settings;
 use crate::partition::records::{MarkRecord, MemoryRecord, ReembedRecord, digest, read};
-use crate::partition::writes::edge_properties;
 use crate::storage::{Family, StorageError};
 use crate::types::{MarkId, Sequence};
 
@@ -208,7 +207,6 @@ enum Share {
     Memory,
     Edge,
     EdgeBytes,
-    EdgeProperties,
 }
 
 impl Share {
@@ -217,7 +215,6 @@ impl Share {
             Section::Memories => Self::Memory,
             Section::Edges => Self::Edge,
             Section::SourceRemovals => Self::EdgeBytes,
-            Section::EdgeProperties => Self::EdgeProperties,
             Section::StagedVectors
             | Section::Locks
             | Section::PreparedWrites
@@ -241,6 +238,8 @@ impl Share {
             // A vector enters with its memory, and the two records at the end.
             Section::Vectors | Section::Reembed | Section::HistorySettings => return None,
             Section::State
+            | Section::Config
+            | Section::EdgeProperties
             | Section::Generations
             | Section::StandIns
             | Section::StoredLinks
@@ -320,14 +319,13 @@ impl RecordSum {
             Share::Memory => (self.memory_share(key, value)?, 0),
             Share::Edge => {
                 let key = keys::parse_edge(key).ok_or_else(|| read::bad_key("an edge"))?;
-                (0, edges::digest(&key, &read::decode_edge(value)?.state))
+                let edge = read::decode_stored_edge(Some(value))?;
+                let state = edge.record.map_or(0, |it| edges::digest(&key, &it.state));
+                let properties =
+                    digest::of_properties(self.view.partition, &key, edge.properties.as_ref());
+                (0, state.wrapping_add(properties))
             }
             Share::EdgeBytes => (0, digest::of_record(key, value, &[])),
-            Share::EdgeProperties => {
-                let record =
-                    keys::decode(value).map_err(|error| error.at("the properties of an edge"))?;
-                (0, edge_properties::digest_of(key, &record))
-            }
         };
         self.memory = self.memory.wrapping_add(memory);
         self.edge = self.edge.wrapping_add(edge);

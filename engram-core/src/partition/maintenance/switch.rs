@@ -108,9 +108,7 @@ pub(in crate::partition) fn finish(
     let Some(place) = read::record(&*view, family, &key, "the rest of a change of model")? else {
         return Ok(());
     };
-    let state: Option<StateRecord> =
-        read::record(&*view, family, &keys::state(partition), "the state")?;
-    let Some(state) = state else {
+    let Some(state) = StateRecord::read(&*view, partition)? else {
         return Ok(());
     };
     let mut rewriter = Rewriter {
@@ -161,7 +159,7 @@ impl Partition {
         state.config.embedding_model.clone_from(&command.model);
         state.log_hash = digest::log_link(&state.log_hash, sequence.0, command_bytes);
         let mut batch = std::mem::take(batch);
-        batch.put(Family::Metadata, keys::state(self.id), keys::encode(state));
+        state.write(None, self.id, &mut batch);
         batch.append(step.batch);
 
         let _overlay_writer = self.overlay_writer.lock();

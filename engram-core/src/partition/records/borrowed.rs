@@ -176,7 +176,6 @@ pub fn visit_edge_properties(
     mut bytes: &[u8],
     mut each: impl FnMut(&str, ValueRef<'_>),
 ) -> Result<(), BadRecord> {
-    take_version(&mut bytes, PLAIN)?;
     for _ in 0..take::<usize>(&mut bytes)? {
         let (key, _, value): (&str, Sequence, Exact<'_>) = take(&mut bytes)?;
         each(key, value.view());

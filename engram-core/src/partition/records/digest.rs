@@ -1,6 +1,10 @@
 //! What one record gives to a state digest. Digests are sums mod 2^128 over records, so that a
 //! change is one subtraction and one addition, and a scrub can add up a disk in any order.
 
+use crate::edges::Properties;
+use crate::keys;
+use crate::types::{EdgeKey, PartitionId};
+
 /// Up to so many bytes are copied together and hashed in one call, which costs less than a call for each part.
 const SHORT_BYTES_MAX: usize = 512;
 
@@ -18,6 +22,14 @@ pub fn of_record(key: &[u8], value: &[u8], embedding: &[f32]) -> u128 {
         buffer[start..end].copy_from_slice(part);
     }
     first_half(&blake3::hash(&buffer[..end]))
+}
+
+/// Of the properties of an edge. What a branch inherits is in its parent's digest.
+pub fn of_properties(partition: PartitionId, edge: &EdgeKey, record: Option<&Properties>) -> u128 {
+    record.filter(|it| !it.is_inherited()).map_or(0, |it| {
+        let key = keys::edge_properties(partition, edge);
+        of_record(&key, &keys::encode(it), &[])
+    })
 }
 
 fn of_parts(key: &[u8], value: &[u8], embedding: &[f32]) -> u128 {

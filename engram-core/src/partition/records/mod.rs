@@ -10,47 +10,24 @@ pub(super) mod numbered;
 pub(super) mod packed;
 pub(super) mod read;
 pub(super) mod requests;
+mod state;
 pub(super) mod stream;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 
+pub use self::state::StateRecord;
 use crate::command::{LoadId, OpOutcome};
 use crate::edges::Conflict;
 use crate::index::{IndexPosition, VectorId};
 use crate::keys;
 use crate::storage::StorageError;
 use crate::text::{MemoryText, Terms};
-use crate::types::{
-    ClientId, EdgeContext, EdgeKey, Memory, MemoryHash, MemoryId, Sequence, SlotRange, SpaceConfig,
-};
+use crate::types::{EdgeContext, EdgeKey, Memory, MemoryHash, MemoryId, Sequence};
 
 /// The sequence of everything that is loaded, and of the partition once it has taken a load. It is
 /// above all that marks alone could bring a partition to, so that no context of an earlier state covers
 /// what was loaded.
 pub const LOAD_SEQUENCE: Sequence = Sequence(1 << 27);
-
-/// What is always there, rewritten by every command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StateRecord {
-    pub config: SpaceConfig,
-    pub slots: SlotRange,
-    pub sequence: Sequence,
-    /// Chain over (previous hash, sequence, command bytes).
-    pub log_hash: [u8; 32],
-    /// Sum mod 2^128 over memories, of key, record and embedding bits, and over the records of a
-    /// change of model.
-    pub memory_digest: u128,
-    /// Sum mod 2^128 over edge records, their properties and waiting removals.
-    pub edge_digest: u128,
-    pub memories: u64,
-    /// Edges with evidence in the log.
-    pub edges: u64,
-    /// Edges of which some evidence was folded.
-    pub folded_edges: u64,
-    pub next_vector: u64,
-    /// The greatest client that the request table ever dropped.
-    pub dropped_client: Option<ClientId>,
-}
 
 /// A memory and the vector id of its embedding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::{MemoryRecord, RequestRecord, SourceRemovals, VectorRecord};
 use crate::command::OpOutcome;
-use crate::edges::{EdgeRecord, EdgeValue, Properties, RecordError, ValueReader};
+use crate::edges::{EdgeRecord, EdgeValue, RecordError, StoredEdge, ValueReader, has_state};
 use crate::history::{EdgeImage, MemoryImage};
 use crate::index::{Generation, SourceError, StoredVector, VectorId};
 use crate::keys::{self, KeyRange};
@@ -77,7 +77,23 @@ pub fn edge(
     key: &EdgeKey,
 ) -> Result<Option<EdgeRecord>, StorageError> {
     let bytes = reader.get(Family::Edges, &keys::edge(partition, key))?;
+    let bytes = bytes.filter(|it| has_state(it));
     bytes.map(|bytes| decode_edge(&bytes)).transpose()
+}
+
+/// An edge with its properties.
+pub fn stored_edge(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    key: &EdgeKey,
+) -> Result<StoredEdge, StorageError> {
+    let bytes = reader.get(Family::Edges, &keys::edge(partition, key))?;
+    decode_stored_edge(bytes.as_deref())
+}
+
+pub fn decode_stored_edge(bytes: Option<&[u8]>) -> Result<StoredEdge, StorageError> {
+    let decoded = bytes.map_or_else(|| Ok(StoredEdge::default()), StoredEdge::decode);
+    decoded.map_err(|error| bad_edge(&error))
 }
 
 /// A parsed key and its encoded value.
@@ -99,6 +115,26 @@ pub fn memories(
 
 /// The edges of a range, in canonical order.
 pub fn edges<'a>(
+    reader: &'a dyn Reader,
+    within: &KeyRange,
+) -> impl Iterator<Item = Keyed<EdgeKey>> + use<'a> {
+    edge_records(reader, within).filter(|it| it.as_ref().map_or(true, |it| has_state(&it.1)))
+}
+
+/// The edges of a range that have properties, whatever has become of their evidence.
+pub fn edges_with_properties<'a>(
+    reader: &'a dyn Reader,
+    within: &KeyRange,
+) -> impl Iterator<Item = Result<EdgeKey, StorageError>> + use<'a> {
+    let chosen = |entry: Keyed<EdgeKey>| {
+        let (key, value) = entry?;
+        let has_any = crate::edges::has_properties(&value).map_err(|error| bad_edge(&error))?;
+        Ok(has_any.then_some(key))
+    };
+    edge_records(reader, within).filter_map(move |it| chosen(it).transpose())
+}
+
+fn edge_records<'a>(
     reader: &'a dyn Reader,
     within: &KeyRange,
 ) -> impl Iterator<Item = Keyed<EdgeKey>> + use<'a> {
@@ -160,6 +196,8 @@ pub struct LoggedEdge<'a> {
     pub to_id: &'a str,
     pub relation: &'a Relation,
     pub value: EdgeValue,
+    /// In postcard.
+    pub properties: &'a [u8],
 }
 
 /// As [`visit`], for ranges of edge records.
@@ -172,6 +210,9 @@ pub fn visit_edges<E: From<StorageError>>(
     let mut recent: [Option<Relation>; 32] = Default::default();
     let mut values = ValueReader::default();
     visit(reader, Family::Edges, ranges, |number, key, value| {
+        if !has_state(value) {
+            return Ok(());
+        }
         let (from, to, name) = keys::split_edge(key).ok_or_else(|| bad_key("an edge"))?;
         let letter = |at: usize| usize::from(name.get(at).copied().unwrap_or(0));
         let place = (name.len() + 3 * letter(0) + letter(name.len() / 2)) % recent.len();
@@ -180,13 +221,14 @@ pub fn visit_edges<E: From<StorageError>>(
             *last = keys::parse_relation(name);
         }
         let relation = last.as_ref().ok_or_else(|| bad_key("an edge"))?;
-        let (to_id, value) = values.read(value).map_err(|error| bad_edge(&error))?;
+        let (to_id, value, properties) = values.read(value).map_err(|error| bad_edge(&error))?;
         let edge = LoggedEdge {
             from,
             to,
             to_id,
             relation,
             value,
+            properties,
         };
         each(number, edge)
     })
@@ -211,29 +253,16 @@ pub fn visit<E: From<StorageError>>(
     outcome
 }
 
-pub fn edge_properties(
-    reader: &dyn Reader,
-    key: &[u8],
-) -> Result<Option<Properties>, StorageError> {
-    let bytes = reader.get(Family::Edges, key)?;
-    bytes.map(|bytes| decode_properties(&bytes)).transpose()
-}
-
-pub fn decode_properties(bytes: &[u8]) -> Result<Properties, StorageError> {
-    keys::decode(bytes).map_err(|error| error.at("the properties of an edge"))
-}
-
 /// An edge with its properties, as a reader's current state has it.
 pub fn edge_image(
     reader: &dyn Reader,
     partition: PartitionId,
     key: &EdgeKey,
 ) -> Result<Option<EdgeImage>, StorageError> {
-    let record = edge(reader, partition, key)?;
+    let StoredEdge { record, properties } = stored_edge(reader, partition, key)?;
     let Some((evidence, to)) = record.and_then(|it| Some((it.state.value().sums()?, it.to))) else {
         return Ok(None);
     };
-    let properties = edge_properties(reader, &keys::edge_properties(partition, key))?;
     Ok(Some(EdgeImage {
         to,
         evidence,

@@ -9,6 +9,7 @@ use crate::keys;
 use crate::partition::Partition;
 use crate::partition::device_sync::recompute_digest;
 use crate::partition::history::{LayeredStorage, recount};
+use crate::partition::migrate::join_properties;
 use crate::partition::records::history::History;
 use crate::partition::records::requests::recompute_sums;
 use crate::partition::records::{MemoryRecord, StateRecord, digest, read};
@@ -26,6 +27,7 @@ impl Partition {
         batch: &mut Batch,
     ) -> Result<(), StorageError> {
         let settings = self.adjust_settings(forked_from)?.settings;
+        join_properties(&self.store, self.id)?;
         let mut view = self.view();
         view.reader = match settings.fork {
             Some(_) => LayeredStorage::branch(&self.store, self.id, &settings)?.view(),
@@ -53,7 +55,7 @@ impl Partition {
         };
         let key = keys::generation(self.id, generation.number);
         batch.put(Family::Metadata, key, generation.encode());
-        batch.put(Family::Metadata, keys::state(self.id), keys::encode(&state));
+        state.write(None, self.id, batch);
         Ok(())
     }
 
@@ -87,7 +89,7 @@ impl Partition {
             vectors.extend(MemoryRecord::decode(&record?.1)?.vector.map(|id| id.0));
             state.memories += 1;
         }
-        for record in read::range(reader, Family::Edges, &keys::all_edges(self.id)) {
+        for record in read::edges(reader, &keys::all_edges(self.id)) {
             let edge = read::decode_edge(&record?.1)?.state;
             state.edges += u64::from(has_evidence(&edge));
             state.folded_edges += u64::from(edge.base().is_some());

@@ -12,10 +12,8 @@ use crate::command::{
     Associate, EdgeChange, EvidenceSums, Expected, Load, LoadId, Op, OpOutcome, PartitionCommand,
     Rejection, Remember, RestoreEdge, RestoreMemory, Write,
 };
-use crate::keys;
 use crate::limits;
 use crate::load::{LOAD_SEQUENCE, LoadEdge, LoadRefusal, Loader};
-use crate::partition::records::read;
 use crate::partition::{Direction, LoadState, LocalChange, Partition};
 use crate::spread::Adjacency as _;
 use crate::storage::{
@@ -152,13 +150,11 @@ fn restoring(rows: &[Row]) -> Vec<Op> {
 /// A partition of which the next command has the sequence of a load.
 fn about_to_be_loaded() -> Driven {
     let mut driven = Driven::new();
-    let key = keys::state(P);
-    let state: Option<crate::partition::records::StateRecord> =
-        read::record(&driven.storage, Family::Metadata, &key, "the state").expect("reads");
+    let state = crate::partition::records::StateRecord::read(&driven.storage, P).expect("reads");
     let mut state = state.expect("it is there");
     state.sequence = Sequence(LOAD_SEQUENCE.0 - 1);
     let mut batch = Batch::new();
-    batch.put(Family::Metadata, key, keys::encode(&state));
+    state.write(None, P, &mut batch);
     driven
         .storage
         .write(batch, Durability::Sync)

@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 
 use super::GraphView;
 use crate::history::Subject;
-use crate::keys::KeyRange;
-use crate::keys::history::{Table, edge_name, parse_edge_name};
+use crate::keys;
 use crate::limits::CHANGES_FOLLOWED_MAX;
 use crate::partition::changes::Change;
 use crate::partition::records::read;
 use crate::scope::Scope;
-use crate::storage::{Family, StorageError};
+use crate::storage::StorageError;
 use crate::types::{EdgeKey, MemoryHash, Sequence};
 
 impl GraphView {
@@ -30,7 +29,7 @@ impl GraphView {
             match change {
                 // An edge belongs to a scope only while its source exists.
                 Change::NewMemory(hash) if with_edges && self.is_member(hash) == Some(true) => {
-                    let keys = self.keys_in(&self.properties_from(hash));
+                    let keys = self.with_properties_from(hash);
                     edges.extend(keys.collect::<Result<Vec<_>, _>>()?);
                     memories.insert(hash);
                 }
@@ -52,20 +51,13 @@ impl GraphView {
         Some(self.attributes.is_in_scope(name, row))
     }
 
-    pub(super) fn properties_from(&self, source: MemoryHash) -> KeyRange {
-        KeyRange::of_prefix(Table::EdgeProperties.key(self.view.partition, &source.0))
-    }
-
-    pub(super) fn keys_in(
+    /// The edges out of a memory that have properties.
+    pub(super) fn with_properties_from(
         &self,
-        range: &KeyRange,
+        source: MemoryHash,
     ) -> impl Iterator<Item = Result<EdgeKey, StorageError>> + use<'_> {
-        read::range(&*self.view.reader, Family::Edges, range).map(|entry| {
-            let key = entry?.0;
-            let named = Table::of(self.view.partition, Family::Edges, &key);
-            let edge = named.and_then(|(table, name)| parse_edge_name(table, name));
-            edge.ok_or_else(|| read::bad_key("the properties of an edge"))
-        })
+        let range = keys::out_edges(self.view.partition, source);
+        read::edges_with_properties(&*self.view.reader, &range)
     }
 
     /// The first `limit` edges behind `after` that have properties, whatever has become of their evidence and targets.
@@ -74,28 +66,19 @@ impl GraphView {
         after: Option<&EdgeKey>,
         limit: usize,
     ) -> Result<Vec<EdgeKey>, StorageError> {
-        let (table, partition) = (Table::EdgeProperties, self.view.partition);
         let Some(name) = &self.scope else {
-            let mut range = table.range(partition, (&[], None));
-            if let Some(after) = after {
-                range.start = table.key(partition, &edge_name(after));
-            }
-            return behind(self.keys_in(&range), after, limit);
+            let range = keys::edges_after(self.view.partition, after);
+            let keys = read::edges_with_properties(&*self.view.reader, &range);
+            return keys.take(limit).collect();
         };
         let scope = Scope::new(name).ok();
         let mut sources = Vec::from_iter(scope.iter().flat_map(|it| self.attributes.members(it)));
         sources.retain(|source| after.is_none_or(|after| *source >= after.from));
         sources.sort_unstable();
-        let ranges = sources.into_iter().map(|it| self.properties_from(it));
-        behind(ranges.flat_map(|it| self.keys_in(&it)), after, limit)
+        let keys = sources
+            .into_iter()
+            .flat_map(|it| self.with_properties_from(it));
+        let keys = keys.filter(|it| !matches!(it, Ok(key) if Some(key) <= after));
+        keys.take(limit).collect()
     }
-}
-
-fn behind(
-    keys: impl Iterator<Item = Result<EdgeKey, StorageError>>,
-    after: Option<&EdgeKey>,
-    limit: usize,
-) -> Result<Vec<EdgeKey>, StorageError> {
-    let keys = keys.filter(|it| !matches!(it, Ok(key) if Some(key) <= after));
-    keys.take(limit).collect()
 }

@@ -88,9 +88,7 @@ impl Step<'_> {
     ) -> Result<OpOutcome, StorageError> {
         self.note_new_memories(write, before);
         let puts = write.ops.iter().filter(|it| matches!(it.1, Op::PutEdge(_)));
-        let edge_count = edges.len() + puts.count();
-        self.changes.edges.reserve(edge_count);
-        self.changes.edge_properties.reserve(edge_count);
+        self.changes.edges.reserve(edges.len() + puts.count());
         let mut failure = None;
         for edits in edges.chunks(OPS_AHEAD.get()) {
             self.read_edges_ahead(edits.iter().map(|it| &it.0));

@@ -5,7 +5,6 @@ use std::cell::Cell;
 use super::GraphView;
 use crate::checkpoint::scaled;
 use crate::history::Subject;
-use crate::keys;
 use crate::partition::declared::{Answer, Cursor, Request, Shape, Source};
 use crate::partition::records::read;
 use crate::planted::Limit;
@@ -93,8 +92,7 @@ impl Records<'_> {
         if !self.is_logged {
             return view.properties_of(key);
         }
-        let stored =
-            read::edge_properties(&*view.reader, &keys::edge_properties(view.partition, key))?;
+        let stored = read::stored_edge(&*view.reader, view.partition, key)?.properties;
         Ok(stored.unwrap_or_default().into_values())
     }
 
@@ -158,7 +156,7 @@ impl Source for Records<'_> {
         if is_member == Some(false) {
             return Ok((Vec::new(), false));
         }
-        let keys = self.graph.keys_in(&self.graph.properties_from(source));
+        let keys = self.graph.with_properties_from(source);
         let edges = keys
             .map(|it| it.map(Subject::Edge))
             .collect::<Result<_, _>>()?;

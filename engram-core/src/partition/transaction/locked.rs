@@ -23,7 +23,7 @@ impl Step<'_> {
             footprint.memories.insert(*hash);
             footprint.sources.of_all.insert(*hash);
         }
-        for key in changes.edges.keys().chain(changes.edge_properties.keys()) {
+        for key in changes.edges.keys() {
             footprint.pairs.insert((key.from, key.to));
             footprint.sources.of_pairs.insert(key.from);
             footprint.targets.of_pairs.insert(key.to);

@@ -85,9 +85,9 @@ impl GraphView {
             }
             Observation::Between(from, to) => digest_of(&self.between(*from, *to)?),
             Observation::Edge(key) => {
-                let record = read::edge(&*view.reader, view.partition, key)?;
-                let sums = record.and_then(|it| it.state.value().sums());
-                digest_of(&(sums, view.properties_of(key)?))
+                let edge = read::stored_edge(&*view.reader, view.partition, key)?;
+                let sums = edge.record.and_then(|it| it.state.value().sums());
+                digest_of(&(sums, view.visible_properties(key, edge.properties)))
             }
         })
     }

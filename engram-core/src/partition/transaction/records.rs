@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{GraphAnswer, GraphView};
 use crate::command::EvidenceSums;
-use crate::edges::Properties;
-use crate::keys::{self, history::Table};
+use crate::keys;
 use crate::partition::records::{MemoryRecord, read};
 use crate::partition::{Direction, PartitionView};
 use crate::planted;
@@ -18,9 +17,7 @@ use crate::scope::Scope;
 use crate::storage::{Family, Records, StorageError};
 use crate::text::MemoryText;
 use crate::transaction::{is_schema, is_schema_copy, schema_hash};
-use crate::types::{
-    BackupKey, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId, Relation, Values,
-};
+use crate::types::{BackupKey, EdgeKey, Memory, MemoryHash, MemoryId, Relation, Values};
 
 /// A page ends with the record that brings it to this size.
 const RECORD_PAGE_BYTES: planted::Limit = planted::limit(1 << 20, 512);
@@ -182,8 +179,8 @@ impl GraphView {
         key: &EdgeKey,
     ) -> Result<Option<WholeEdge>, StorageError> {
         let view = &self.view;
-        let record = read::edge(&*view.reader, view.partition, key)?;
-        let Some((to, evidence)) = view.evidence(key, record)? else {
+        let edge = read::stored_edge(&*view.reader, view.partition, key)?;
+        let Some((to, evidence)) = view.evidence(key, edge.record)? else {
             return Ok(None);
         };
         Ok(Some(WholeEdge {
@@ -191,42 +188,29 @@ impl GraphView {
             to,
             relation: key.relation.clone(),
             evidence,
-            properties: view.properties_of(key)?,
+            properties: view.visible_properties(key, edge.properties),
         }))
     }
 }
 
-/// Reads the edges of the log beside their properties, whose keys have the same order. It needs no lookups.
+/// Reads the edges of the log beside their sources, whose keys have the same order. It needs no lookups.
 struct EdgeCursor<'a> {
-    partition: PartitionId,
     edges: Peekable<Records<'a>>,
-    properties: Peekable<Records<'a>>,
 }
 
 impl<'a> EdgeCursor<'a> {
     /// Begins at this edge, or at the first edge of this memory.
     fn new(view: &'a PartitionView, first: Option<&BackupKey>) -> Self {
-        let (partition, table) = (view.partition, Table::EdgeProperties);
-        let mut edges = keys::all_edges(partition);
-        let mut properties = table.range(partition, (&[], None));
+        let mut edges = keys::all_edges(view.partition);
         match first {
             None => {}
             Some(BackupKey::Memory(hash)) => {
-                edges.start = keys::out_edges(partition, *hash).start;
-                properties.start = table.key(partition, &hash.0);
+                edges.start = keys::out_edges(view.partition, *hash).start
             }
-            Some(BackupKey::Edge(key)) => {
-                edges.start = keys::edge(partition, key);
-                properties.start = keys::edge_properties(partition, key);
-            }
+            Some(BackupKey::Edge(key)) => edges.start = keys::edge(view.partition, key),
         }
-        let [edges, properties] =
-            [edges, properties].map(|it| read::range(&*view.reader, Family::Edges, &it).peekable());
-        Self {
-            partition,
-            edges,
-            properties,
-        }
+        let edges = read::range(&*view.reader, Family::Edges, &edges).peekable();
+        Self { edges }
     }
 
     /// Returns the next edge of a source that has evidence. It skips the edges of earlier sources.
@@ -245,33 +229,20 @@ impl<'a> EdgeCursor<'a> {
             if key.from != source {
                 continue;
             }
-            let record = read::decode_edge(&value)?;
-            if let Some(evidence) = record.state.value().sums() {
+            let stored = read::decode_stored_edge(Some(&value))?;
+            if let Some(record) = stored.record
+                && let Some(evidence) = record.state.value().sums()
+            {
                 let edge = WholeEdge {
                     from: from.clone(),
                     to: record.to,
                     relation: key.relation.clone(),
                     evidence,
-                    properties: self.properties_of(&key)?,
+                    properties: stored.properties.unwrap_or_default().into_values(),
                 };
                 return Ok(Some((key, edge)));
             }
         }
         Ok(None)
-    }
-
-    fn properties_of(&mut self, edge: &EdgeKey) -> Result<Values, StorageError> {
-        let wanted = keys::edge_properties(self.partition, edge);
-        while let Some(entry) = self
-            .properties
-            .next_if(|it| !matches!(it, Ok((key, _)) if **key > *wanted))
-        {
-            let (key, value) = entry?;
-            if *key == *wanted {
-                let decoded = keys::decode(&value).map(Properties::into_values);
-                return decoded.map_err(|error| error.at("the properties of an edge"));
-            }
-        }
-        Ok(Values::new())
     }
 }

@@ -11,6 +11,7 @@ use crate::keys::{self, KeyRange};
 use crate::partition::changes::Loading;
 use crate::partition::checkpoint::records::RecordIndexes;
 use crate::partition::history::delete_loaded_history;
+use crate::partition::migrate::join_properties;
 pub use crate::partition::records::LOAD_SEQUENCE;
 use crate::partition::records::{LoadRecord, StateRecord, VectorRecord, digest, read};
 use crate::partition::writes::step::Step;
@@ -181,16 +182,16 @@ impl Partition {
     /// # Durability
     /// On disk when this returns, with all that the log did to the partition before.
     fn ingest(&self, load: &Load) -> Result<(), StorageError> {
-        let state = {
-            let mut published = self.published.write();
-            published.frozen = Some(self.storage.view());
-            keys::encode(&*published.state)
-        };
         // Who finds the records after a crash must find the partition, too, or nobody deletes them.
         let mut before = Batch::new();
-        before.put(Family::Metadata, keys::state(self.id), state);
+        {
+            let mut published = self.published.write();
+            published.frozen = Some(self.storage.view());
+            published.state.write(None, self.id, &mut before);
+        }
         self.storage.write(before, Durability::Sync)?;
-        self.storage.tables().ingest(&load.tables)
+        self.storage.tables().ingest(&load.tables)?;
+        join_properties(&self.store, self.id)
     }
 
     /// Indexes the records of a load that is not published yet. Searches skip vectors that are newer than their view.
@@ -243,8 +244,7 @@ impl Partition {
         store: &dyn Storage,
         id: PartitionId,
     ) -> Result<(), StorageError> {
-        let state: Option<StateRecord> =
-            read::record(store, Family::Metadata, &keys::state(id), "the state")?;
+        let state = StateRecord::read(store, id)?;
         let counts_none = state.is_some_and(|it| it.next_vector == 0 && it.memories == 0);
         // A split and a snapshot also write records before the state that counts them.
         if !counts_none

@@ -16,9 +16,12 @@ pub(super) fn contradiction(
     id: PartitionId,
     vectors: u64,
 ) -> Result<Option<&'static str>, StorageError> {
-    let state = reader.get(Family::Metadata, &keys::state(id))?;
-    let Some(state) = state.and_then(|bytes| keys::decode::<StateRecord>(&bytes).ok()) else {
-        return Ok(Some("its state record is missing or does not decode"));
+    let state = match StateRecord::read(reader, id) {
+        Ok(None) | Err(StorageError::Corrupt { .. }) => {
+            return Ok(Some("its state record is missing or does not decode"));
+        }
+        Ok(Some(state)) => state,
+        Err(error) => return Err(error),
     };
     if state.config.check().is_err() {
         return Ok(Some("the configuration of its space is out of range"));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::record_list::RecordList;
 use crate::command::EvidenceSums;
-use crate::edges::{EdgeRecord, EdgeState, Properties};
+use crate::edges::StoredEdge;
 use crate::index::VectorId;
 use crate::keys;
 use crate::partition::indexes::attributes::Attributes;
@@ -63,16 +63,9 @@ impl UnpackedRecords {
     }
 
     pub fn add_edge(&mut self, key: &EdgeKey, to: MemoryId, sums: &EvidenceSums, values: Values) {
-        let (edges, state) = (&mut self.edges, EdgeState::inherited(sums));
-        edges.push(
-            &keys::edge(PARTITION, key),
-            &EdgeRecord { to, state }.encode(),
-        );
-        edges.push(&keys::reverse_edge(PARTITION, key), &keys::encode(&()));
-        if !values.is_empty() {
-            let properties = keys::encode(&Properties::written(Sequence(0), values));
-            edges.push(&keys::edge_properties(PARTITION, key), &properties);
-        }
+        let record = StoredEdge::inherited(to, sums, values).encode();
+        (self.edges).push(&keys::edge(PARTITION, key), &record.unwrap_or_default());
+        (self.edges).push(&keys::reverse_edge(PARTITION, key), &keys::encode(&()));
         self.edge_count += 1;
     }
 

@@ -1,16 +1,12 @@
 //! Edges as history and sync know them: sums of evidence, with properties.
 
-use std::borrow::Cow;
-
 use serde::{Serialize, Serializer};
 
 use super::step::Step;
 use crate::command::EvidenceSums;
 use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
 use crate::history::EdgeImage;
-use crate::keys;
-use crate::partition::changes::{ChangedEdge, Touched};
-use crate::partition::records::read;
+use crate::partition::changes::{ChangedEdge, TouchedEdge};
 use crate::storage::StorageError;
 use crate::types::{EdgeKey, MemoryId, Release, Values};
 
@@ -20,11 +16,14 @@ pub struct ImageRef<'a> {
     to: &'a MemoryId,
     evidence: EvidenceSums,
     #[serde(serialize_with = "serialize_values")]
-    properties: Cow<'a, Properties>,
+    properties: Option<&'a Properties>,
 }
 
-fn serialize_values<S: Serializer>(properties: &Properties, to: S) -> Result<S::Ok, S::Error> {
-    to.collect_map(properties.iter())
+fn serialize_values<S: Serializer>(
+    properties: &Option<&Properties>,
+    to: S,
+) -> Result<S::Ok, S::Error> {
+    to.collect_map(properties.unwrap_or(&Properties::default()).iter())
 }
 
 impl<'a> ImageRef<'a> {
@@ -32,7 +31,7 @@ impl<'a> ImageRef<'a> {
         Some(Self {
             evidence: record?.state.value().sums()?,
             to: &record?.to,
-            properties: properties.map(Cow::Borrowed).unwrap_or_default(),
+            properties,
         })
     }
 
@@ -40,7 +39,7 @@ impl<'a> ImageRef<'a> {
         EdgeImage {
             to: self.to.clone(),
             evidence: self.evidence,
-            properties: self.properties.into_owned().into_values(),
+            properties: self.properties.cloned().unwrap_or_default().into_values(),
         }
     }
 }
@@ -51,9 +50,11 @@ impl ChangedEdge<ImageRef<'_>> {
         let (Some(before), Some(after)) = (&self.before, &self.after) else {
             return self.before.is_some() || self.after.is_some();
         };
+        let none = Properties::default();
+        let [old, new] = [before, after].map(|it| it.properties.unwrap_or(&none));
         self.has_lost_evidence
             || (before.to, before.evidence) != (after.to, after.evidence)
-            || !before.properties.has_values_of(&after.properties, release)
+            || !old.has_values_of(new, release)
     }
 }
 
@@ -81,38 +82,22 @@ impl Step<'_> {
         key: &EdgeKey,
     ) -> Result<ChangedEdge<ImageRef<'_>>, StorageError> {
         self.load_edge(key)?;
-        self.images(
-            key,
-            &self.changes.edges[key],
-            self.changes.edge_properties.get(key),
-        )
+        Ok(self.images(key, &self.changes.edges[key]))
     }
 
-    /// The change of an edge, from those of its records that the command has read.
     pub(crate) fn images<'r>(
         &self,
         key: &EdgeKey,
-        edge: &'r Touched<EdgeRecord>,
-        properties: Option<&'r Touched<Properties>>,
-    ) -> Result<ChangedEdge<ImageRef<'r>>, StorageError> {
-        let mut before = ImageRef::of(edge.before(), properties.and_then(Touched::before));
-        let mut after = ImageRef::of(edge.now(), properties.and_then(Touched::now));
-        if properties.is_none()
-            && before.is_some()
-            && let Some(stored) =
-                read::edge_properties(self.reader, &keys::edge_properties(self.partition, key))?
-        {
-            for image in before.iter_mut().chain(&mut after) {
-                image.properties = Cow::Owned(stored.clone());
-            }
-        }
-        let has_lost = (edge.before().zip(edge.now()))
+        edge: &'r TouchedEdge,
+    ) -> ChangedEdge<ImageRef<'r>> {
+        let TouchedEdge { record, properties } = edge;
+        let has_lost = (record.before().zip(record.now()))
             .is_some_and(|(stored, now)| now.state.has_lost_any_of(&stored.state));
-        Ok(ChangedEdge {
-            before,
-            after,
+        ChangedEdge {
+            before: ImageRef::of(record.before(), properties.before()),
+            after: ImageRef::of(record.now(), properties.now()),
             has_lost_evidence: has_lost || self.changes.resets.contains(key),
-        })
+        }
     }
 
     /// Adds evidence of a branch or a device to an edge, and replaces its properties.
@@ -130,7 +115,7 @@ impl Step<'_> {
         };
         if let (Some(added), Some(touched)) = (added, self.changes.edges.get_mut(key)) {
             let state = EdgeState::default();
-            touched.edit(EdgeRecord { to, state }, |record| {
+            touched.record.edit(EdgeRecord { to, state }, |record| {
                 record.state.add_sums(mark, &added);
                 true
             });

@@ -6,6 +6,7 @@ use super::step::Step;
 use crate::by_hash::ByHash;
 use crate::checkpoint::scaled;
 use crate::command::Op;
+use crate::edges::has_state;
 use crate::keys;
 use crate::partition::records::read;
 use crate::planted::Limit;
@@ -71,7 +72,7 @@ impl Step<'_> {
             return;
         }
         let (partition, mut memories, mut edges) = (self.partition, Vec::new(), Vec::new());
-        let (mut properties, mut forgotten) = (Vec::new(), Vec::new());
+        let mut forgotten = Vec::new();
         for (_, op) in ops[position..].iter().take(OPS_AHEAD.get()) {
             match op {
                 Op::Associate(it) => {
@@ -83,7 +84,6 @@ impl Step<'_> {
                 Op::PutEdge(it) => {
                     let key = EdgeKey::of(&it.from, &it.edge.to, &it.edge.relation);
                     edges.push(keys::edge(partition, &key));
-                    properties.push(keys::edge_properties(partition, &key));
                 }
                 Op::Forget(it) => forgotten.push(it.id.hash()),
                 Op::Update(it) => memories.push(keys::memory(partition, it.id.hash())),
@@ -97,7 +97,6 @@ impl Step<'_> {
         memories.extend(forgotten.iter().map(|it| keys::memory(partition, *it)));
         forgotten.retain(|_| !self.skips_out_edges);
         self.out_edges_ahead = self.read_out_edges(forgotten).unwrap_or_default();
-        self.properties_ahead.fill(self.reader, properties);
         self.memories_ahead.fill(self.reader, memories);
         self.edges_ahead.fill(self.reader, edges);
     }
@@ -114,8 +113,9 @@ impl Step<'_> {
                 .map(|it| keys::out_edges(self.partition, *it)),
         );
         let mut edges = vec![Vec::new(); sources.len()];
-        read::visit::<StorageError>(self.reader, Family::Edges, &ranges, |number, key, _| {
-            edges[number].push(keys::parse_edge(key).ok_or_else(|| read::bad_key("an edge"))?);
+        read::visit::<StorageError>(self.reader, Family::Edges, &ranges, |number, key, value| {
+            let key = keys::parse_edge(key).ok_or_else(|| read::bad_key("an edge"))?;
+            edges[number].extend(has_state(value).then_some(key));
             Ok(())
         })?;
         Ok(sources.into_iter().zip(edges).collect())
@@ -133,18 +133,8 @@ impl Step<'_> {
         self.memories_ahead.fill(self.reader, keys);
     }
 
-    /// Reads edges with their properties.
     pub(crate) fn read_edges_ahead<'k>(&mut self, edges: impl Iterator<Item = &'k EdgeKey>) {
-        let partition = self.partition;
-        let (edges, properties) = edges
-            .map(|it| {
-                (
-                    keys::edge(partition, it),
-                    keys::edge_properties(partition, it),
-                )
-            })
-            .unzip();
-        self.edges_ahead.fill(self.reader, edges);
-        self.properties_ahead.fill(self.reader, properties);
+        let keys = edges.map(|it| keys::edge(self.partition, it)).collect();
+        self.edges_ahead.fill(self.reader, keys);
     }
 }

@@ -62,7 +62,6 @@ pub struct Step<'a> {
     pub skips_out_edges: bool,
     pub(super) memories_ahead: ReadAhead,
     pub(super) edges_ahead: ReadAhead,
-    pub(super) properties_ahead: ReadAhead,
     /// The stored out-edges of the memories that the next operations forget.
     pub(super) out_edges_ahead: ByHash<Vec<EdgeKey>>,
     edge_changes: u32,
@@ -106,7 +105,6 @@ impl<'a> Step<'a> {
             skips_out_edges: false,
             memories_ahead: ReadAhead::new(Family::Memories),
             edges_ahead: ReadAhead::new(Family::Edges),
-            properties_ahead: ReadAhead::new(Family::Edges),
             out_edges_ahead: ByHash::default(),
             edge_changes: 0,
             analyser: BatchAnalyser::default(),
@@ -305,7 +303,6 @@ impl<'a> Step<'a> {
         self.write_conflicts(conflicts_before);
         self.write_memories(crew)?;
         self.write_edges();
-        self.write_edge_properties();
         self.write_removals();
         self.changes.shrink();
         for (id, record) in &self.changes.inserted {

@@ -9,7 +9,7 @@ use crate::edges::{
 };
 use crate::keys;
 use crate::migrate::Rule;
-use crate::partition::changes::Touched;
+use crate::partition::changes::{Touched, TouchedEdge};
 use crate::partition::overlay::edge_of;
 use crate::partition::records::{ConflictRecord, SourceRemovals, digest, read};
 use crate::storage::{Family, StorageError};
@@ -304,7 +304,7 @@ impl Step<'_> {
         key: &EdgeKey,
         change: impl FnOnce(&mut EdgeState) -> Effect,
     ) {
-        let Some(touched) = self.changes.edges.get_mut(key) else {
+        let Some(touched) = self.changes.edges.get_mut(key).map(|it| &mut it.record) else {
             return;
         };
         let Some(mut record) = touched.now().cloned() else {
@@ -350,10 +350,13 @@ impl Step<'_> {
         &mut self,
         key: &EdgeKey,
     ) -> Result<&mut Touched<EdgeRecord>, StorageError> {
+        Ok(&mut self.touch_edge(key)?.record)
+    }
+
+    pub(crate) fn touch_edge(&mut self, key: &EdgeKey) -> Result<&mut TouchedEdge, StorageError> {
         self.changes.edges.get_or_load(key, || {
             let stored = (self.edges_ahead).get(self.reader, &keys::edge(self.partition, key))?;
-            let found = stored.map(|it| read::decode_edge(&it)).transpose()?;
-            Ok(found.map_or_else(Touched::absent, |record| Touched::found(record, 0)))
+            Ok(read::decode_stored_edge(stored.as_deref())?.into())
         })
     }
 
@@ -405,28 +408,35 @@ impl Step<'_> {
 
     pub(crate) fn write_edges(&mut self) {
         let mut reversed: Vec<(&EdgeKey, bool)> = Vec::new();
-        for (key, touched) in self.changes.edges.iter() {
+        for (key, edge) in self.changes.edges.iter().filter(|it| it.1.is_changed()) {
+            let (touched, properties) = (&edge.record, &edge.properties);
+            let now = touched.now().filter(|record| !record.state.is_empty());
+            let forward = keys::edge(self.partition, key);
+            match edges::encode_record(now, properties.now()) {
+                Some(mut value) => {
+                    // A large batch would take fresh pages for the unused room.
+                    value.shrink_to_fit();
+                    self.batch.put(Family::Edges, forward, value);
+                }
+                None if touched.existed() || properties.existed() => {
+                    self.batch.delete(Family::Edges, forward);
+                }
+                None => {}
+            }
+            if properties.is_changed() {
+                let [before, after] = [properties.before(), properties.now()]
+                    .map(|it| digest::of_properties(self.partition, key, it));
+                replace(&mut self.state.edge_digest, before, after);
+            }
             if !touched.is_changed() {
                 continue;
             }
-            let now = touched.now().filter(|record| !record.state.is_empty());
-            let forward = keys::edge(self.partition, key);
-            match now {
-                Some(record) => {
-                    self.batch.put(Family::Edges, forward, record.encode());
-                    // A branch inherits the reverse key, which a purge in its parent erases while a removal waits here.
-                    let is_revived = Rule::RevivedReverseKeys.holds_in(self.release)
-                        && self.history.settings.fork.is_some()
-                        && touched.before().is_some_and(|it| !has_evidence(&it.state));
-                    if !touched.existed() || is_revived {
-                        reversed.push((key, true));
-                    }
-                }
-                None if touched.existed() => {
-                    self.batch.delete(Family::Edges, forward);
-                    reversed.push((key, false));
-                }
-                None => {}
+            // A branch inherits the reverse key, which a purge in its parent erases while a removal waits here.
+            let is_revived = Rule::RevivedReverseKeys.holds_in(self.release)
+                && self.history.settings.fork.is_some()
+                && touched.before().is_some_and(|it| !has_evidence(&it.state));
+            if touched.existed() != now.is_some() || is_revived {
+                reversed.push((key, now.is_some()));
             }
             let records = [touched.before(), now];
             let [before, after] =

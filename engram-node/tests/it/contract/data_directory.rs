@@ -61,7 +61,7 @@ async fn start(directory: &Path, join: Vec<String>) -> Server {
 /// has begun.
 pub fn kill_conversions(directory: &Path, options: &[&str]) {
     let mut steps_seen = 0;
-    for step in 1..=4 {
+    for step in 1..=5 {
         let mut command = Command::new(CURRENT_BINARY);
         command
             .arg("start")
@@ -73,7 +73,7 @@ pub fn kill_conversions(directory: &Path, options: &[&str]) {
         }
         let mut node = command.stderr(Stdio::piped()).spawn().expect("it starts");
         let mut log = BufReader::new(node.stderr.take().expect("a pipe")).lines();
-        let begun = format!("step {step} of 4");
+        let begun = format!("step {step} of 5");
         let last = (log.by_ref().map_while(Result::ok))
             .find(|it| it.contains(&begun) || it.contains("the node serves"));
         let micros = rand::random_range(0..1_500);

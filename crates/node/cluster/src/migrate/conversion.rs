@@ -1,11 +1,13 @@
 //! The steps that convert a directory of 0.1 to 0.4: the cluster map, in the store and in the control group's
-//! snapshots, and the node's record. All functions block.
+//! snapshots, the node's record, and the partitions. All functions block.
 
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use engram_core::storage::{Batch, Durability, Family, Storage};
+use engram_core::keys;
+use engram_core::partition::Partition;
+use engram_core::storage::{Batch, Durability, Family, Storage, StorageError};
 use engram_core::types::GroupId;
 
 use super::{MigrationError, map, read_identity, read_map};
@@ -22,15 +24,21 @@ pub(crate) const CONVERTED: &str = "converted";
 /// The store writes a record to its log and to a table, and the new format is larger.
 const COPIES: u64 = 4;
 const MARGIN_BYTES: u64 = 1 << 20;
+/// The store frees the replaced edges only when it compacts them, and compresses the new ones less.
+const EDGE_COPIES: u64 = 2;
+/// The name of a record that exists until the last partition is converted.
+const UNFINISHED: &str = "converting-partitions";
 
 type Step = fn(&Conversion) -> Result<(), MigrationError>;
 
-const STEPS: [(&str, Step); 4] = [
+const STEPS: [(&str, Step); 5] = [
     ("checking the free space", Conversion::check_room),
     ("converting the snapshots", Conversion::copy_snapshots),
     ("converting the cluster map", Conversion::commit),
     ("replacing the snapshots", Conversion::replace_snapshots),
+    ("converting the partitions", Conversion::convert_partitions),
 ];
+const STEPS_TO_COMMIT: usize = 3;
 
 pub(super) struct Conversion {
     disk: Arc<dyn Disk>,
@@ -58,10 +66,13 @@ impl Conversion {
     }
 
     pub fn run(&self) -> Result<(), MigrationError> {
-        if !self.is_old()? {
-            return self.replace_snapshots();
-        }
-        for (number, (name, step)) in (1..).zip(STEPS) {
+        let unfinished = (self.storage).get(Family::Metadata, &keys::program(UNFINISHED))?;
+        let done = match self.is_old()? {
+            true => 0,
+            false if unfinished.is_some() => STEPS_TO_COMMIT,
+            false => return Ok(()),
+        };
+        for (number, (name, step)) in (1..).zip(STEPS).skip(done) {
             let steps = STEPS.len();
             tracing::info!("upgrading the data directory, step {number} of {steps}: {name}");
             step(self)?;
@@ -96,7 +107,9 @@ impl Conversion {
         for path in self.files(SNAPSHOT)? {
             bytes += self.disk.file_bytes(&path)?;
         }
-        let needed = COPIES * bytes + MARGIN_BYTES;
+        let partitions = Partition::list(&*self.storage)?.into_iter();
+        let edges = partitions.map(|id| Partition::bytes_to_convert(&*self.storage, id));
+        let needed = COPIES * bytes + EDGE_COPIES * edges.sum::<u64>() + MARGIN_BYTES;
         match self.disk.free_bytes(&self.data_dir)? {
             free if free < needed => Err(MigrationError::NoRoom { needed, free }),
             _ => Ok(()),
@@ -143,6 +156,11 @@ impl Conversion {
         if let Some(node) = read_identity(&*self.storage)? {
             node.put(&mut batch);
         }
+        batch.put(
+            Family::Metadata,
+            keys::program(UNFINISHED),
+            keys::encode(&()),
+        );
         Ok(self.storage.write(batch, Durability::Sync)?)
     }
 
@@ -152,6 +170,19 @@ impl Conversion {
                 .rename_file(&copy, &copy.with_extension(SNAPSHOT))?;
         }
         Ok(())
+    }
+
+    fn convert_partitions(&self) -> Result<(), MigrationError> {
+        for id in Partition::list(&*self.storage)? {
+            match Partition::convert(&self.storage, id) {
+                // Opening it reports the damage, and its group then replaces the replica.
+                Ok(()) | Err(StorageError::Corrupt { .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        let mut batch = Batch::new();
+        batch.delete(Family::Metadata, keys::program(UNFINISHED));
+        Ok(self.storage.write(batch, Durability::Sync)?)
     }
 }
 

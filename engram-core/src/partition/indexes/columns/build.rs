@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -18,10 +17,10 @@ use super::table::{CHUNK_ROWS, Table, TableBuilder};
 use super::version::Version;
 use crate::by_hash::ByHash;
 use crate::checkpoint::{Array, NoSpill, Spill, Spiller, Spool, scaled, write_array, write_items};
-use crate::keys::{self, KeyRange, history};
+use crate::keys;
 use crate::partition::PartitionView;
 use crate::partition::records::borrowed::BorrowedMemory;
-use crate::partition::records::read::{self, LoggedEdge};
+use crate::partition::records::read;
 use crate::planted::Limit;
 use crate::storage::{Family, StorageError};
 use crate::transaction::SCHEMA_LABEL;
@@ -31,8 +30,6 @@ use crate::types::{MemoryHash, SlotRange, Values};
 const COLUMN_ROWS_MAX: usize = 1 << 31;
 /// So many targets are looked up together.
 const TARGET_BATCH: Limit = scaled(256, 5);
-/// The properties of edges are read ahead in pieces of this size.
-const PROPERTY_PIECE_BYTES: Limit = scaled(128 << 10, 200);
 
 #[derive(Debug, thiserror::Error)]
 enum BuildError {
@@ -271,7 +268,7 @@ impl Builder<'_> {
             return version.visit_edges(&mut self.names, visit);
         }
         let (view, no_properties) = (self.view, Values::new());
-        let (mut properties, mut row) = (PropertyCursor::new(view), Row::default());
+        let mut row = Row::default();
         let is_whole = view.state.slots == SlotRange::ALL;
         let ranges = [keys::all_edges(view.partition)];
         read::visit_edges(&*view.reader, &ranges, |_, edge| {
@@ -285,9 +282,7 @@ impl Builder<'_> {
                 properties: &no_properties,
             };
             let kind = row.set_edge(&live, is_whole, &view.state, &mut self.names);
-            if let Some(encoded) = properties.advance_to(&edge)? {
-                row.add_edge_properties(encoded, &mut self.names)?;
-            }
+            row.add_edge_properties(edge.properties, &mut self.names)?;
             visit([edge.from, edge.to], kind, &row)
         })
     }
@@ -342,84 +337,4 @@ fn sort_other_ends(ends: ByHash<u32>, scratch: &dyn Spill) -> io::Result<(Hashes
         write_items(sink, sorted.iter().map(|it| it.0.0))
     })?;
     Ok((Hashes::new(hashes), ranks))
-}
-
-/// Reads the properties of edges beside the edges, whose keys have the same order.
-struct PropertyCursor<'a> {
-    view: &'a PartitionView,
-    /// `None` after the last piece.
-    unread: Option<KeyRange>,
-    /// The length of what precedes an edge's name in a key.
-    prefix: usize,
-    /// The relations and values of `records`.
-    bytes: Vec<u8>,
-    /// The ends of an edge, and the bounds of its relation and its value.
-    records: Vec<([MemoryHash; 2], [usize; 3])>,
-    next: usize,
-}
-
-impl<'a> PropertyCursor<'a> {
-    fn new(view: &'a PartitionView) -> Self {
-        let table = history::Table::EdgeProperties;
-        Self {
-            view,
-            unread: Some(table.range(view.partition, (&[], None))),
-            prefix: table.key(view.partition, &[]).len(),
-            bytes: Vec::new(),
-            records: Vec::new(),
-            next: 0,
-        }
-    }
-
-    /// `None` if the key is malformed.
-    fn push(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
-        let (from, rest) = key.get(self.prefix..)?.split_first_chunk()?;
-        let (to, relation) = rest.split_first_chunk()?;
-        let start = self.bytes.len();
-        self.bytes.extend_from_slice(relation);
-        self.bytes.extend_from_slice(value);
-        let bounds = [start, start + relation.len(), self.bytes.len()];
-        (self.records).push(([MemoryHash(*from), MemoryHash(*to)], bounds));
-        Some(())
-    }
-
-    fn read_piece(&mut self, range: &KeyRange) -> Result<(), StorageError> {
-        self.bytes.clear();
-        self.records.clear();
-        self.next = 0;
-        let (view, mut outcome) = (self.view, Ok(()));
-        let bounds = &*range.start..&*range.end;
-        (view.reader).visit(Family::Edges, &[bounds], &mut |_, key, value| {
-            if self.bytes.len() >= PROPERTY_PIECE_BYTES.get() {
-                self.unread = Some(KeyRange {
-                    start: key.to_vec(),
-                    end: range.end.clone(),
-                });
-            } else if self.push(key, value).is_some() {
-                return ControlFlow::Continue(());
-            } else {
-                outcome = Err(read::bad_key("the properties of an edge"));
-            }
-            ControlFlow::Break(())
-        })?;
-        outcome
-    }
-
-    fn advance_to(&mut self, edge: &LoggedEdge<'_>) -> Result<Option<&[u8]>, StorageError> {
-        let wanted = ([edge.from, edge.to], edge.relation.as_str().as_bytes());
-        loop {
-            let Some(&(ends, [start, middle, end])) = self.records.get(self.next) else {
-                let Some(range) = self.unread.take() else {
-                    return Ok(None);
-                };
-                self.read_piece(&range)?;
-                continue;
-            };
-            let order = (ends, &self.bytes[start..middle]).cmp(&wanted);
-            self.next += usize::from(order.is_le());
-            if order.is_ge() {
-                return Ok(order.is_eq().then_some(&self.bytes[middle..end]));
-            }
-        }
-    }
 }

@@ -8,13 +8,12 @@ use super::super::support::{
 use super::family::Family;
 use crate::command::{Forget, Load, LoadId, Op, OutEdge, PartitionCommand, PutEdge};
 use crate::history::{HistoryCommand, Policy};
-use crate::keys;
 use crate::limits::EDGE_PROPERTIES_MAX;
 use crate::load::{LOAD_SEQUENCE, LoadEdge, Loader, dated};
-use crate::partition::records::{StateRecord, read};
+use crate::partition::records::StateRecord;
 use crate::partition::{DiffPlace, Partition};
 use crate::rows::PackedProperties;
-use crate::storage::{self, Batch, Durability, StorageError};
+use crate::storage::{Batch, Durability, StorageError};
 use crate::text::MemoryText;
 use crate::types::{EdgeContext, Hlc, Relation, Sequence, SlotRange, Value};
 
@@ -105,16 +104,11 @@ fn load_at(mut family: Family, millis: u64) -> Family {
 
 /// The rows as one ordinary write at the sequence of a load.
 fn written() -> Family {
-    let (mut family, mut batch, key) = (Family::new(), Batch::new(), keys::state(P));
-    let state = read::record(
-        &*family.storage,
-        storage::Family::Metadata,
-        &key,
-        "the state",
-    );
-    let mut state: StateRecord = state.expect("reads").expect("exists");
+    let (mut family, mut batch) = (Family::new(), Batch::new());
+    let state = StateRecord::read(&*family.storage, P);
+    let mut state = state.expect("reads").expect("exists");
     state.sequence = Sequence(LOAD_SEQUENCE.0 - 1);
-    batch.put(storage::Family::Metadata, key, keys::encode(&state));
+    state.write(None, P, &mut batch);
     family
         .storage
         .write(batch, Durability::Sync)

@@ -5,6 +5,7 @@ mod feed;
 mod loads;
 mod merges;
 mod model;
+mod old_records;
 mod purges;
 mod saved_arrays;
 mod splits;
