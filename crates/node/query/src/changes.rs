@@ -1,11 +1,14 @@
 //! From the changes of a transaction to the operations of its commit.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use engram_api::base::access::rules::CommitSize;
 use engram_api::base::failure::InputError;
 use engram_api::base::input;
 use engram_api::base::scopes::{Way, translate_marks_in};
+use engram_api::memories::content::text_writes::has_content;
 use engram_api::memories::cypher_values::{from_stored, packed, to_stored};
 use engram_cluster::control::SpaceRecord;
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
@@ -22,18 +25,18 @@ use engram_core::value::{join_properties, split_properties};
 use engram_cypher::schema::SchemaChange;
 use engram_cypher::store::{ID_FIELD, NODE_FIELDS, RELATIONSHIP_FIELDS, Token};
 use engram_cypher::transaction::{NodeChange, StoredNode};
-use engram_cypher::{Changes, Error, ErrorKind, RelationshipId, Store as _, Value};
+use engram_cypher::{Changes, Error, ErrorKind, Map, RelationshipId, Store as _, Value};
+use engram_proto::log;
 
 use super::catch_up::CatchUp;
 use super::documents::Chunks;
 use super::memory::Grant;
+use super::op_list::{OpList, decoded_bytes};
 use super::shares::{Validation, validation};
 use super::store::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, EngineStore, WEIGHT};
 
 /// What an edit of an edge takes in the log, beside its relation and properties.
 const EDIT_BYTES: usize = 36;
-/// What the maps of an operation take in memory, however few their entries are.
-const TREE_BYTES: usize = 640;
 /// The memory of a commit that is not taken from the pool: about that of one full log entry.
 const UNCHARGED_BYTES: usize = 48 << 20;
 /// The changed edges whose stored properties are read together.
@@ -51,14 +54,41 @@ pub struct Draft {
     pub edges: Vec<(EdgeKey, EdgeEdit)>,
     /// The part that has the source of each of these edges, if there are several.
     pub sources: BTreeMap<MemoryHash, usize>,
-    pub ops: Vec<Op>,
+    pub ops: OpList,
     /// The updates of chunks to which the rules of documents apply.
     pub revised: Vec<Op>,
     pub orphans: Orphans,
     /// About what `edges` take in the log, and what all changes take.
     pub edge_bytes: usize,
     pub bytes: usize,
+    pub size: CommitSize,
+    /// It has a vector, or a text for the space's embedder.
+    pub embeds: bool,
     memory: Grant,
+}
+
+impl Draft {
+    pub fn all_ops(&self) -> impl Iterator<Item = Cow<'_, Op>> {
+        self.ops
+            .iter()
+            .chain(self.revised.iter().map(Cow::Borrowed))
+    }
+
+    /// May block.
+    fn measure(&mut self, store: &EngineStore) {
+        let (base, has_embedder) = (store.link.base(), self.space.embedder().is_some());
+        // The exact size takes a copy of each operation, and matters only near a limit.
+        let is_limited = base.has_quota(&self.space) || !base.has_room_to_write(self.bytes as u64);
+        let bytes_of: fn(&Op) -> usize = match is_limited {
+            true => |op| log::op::Op::from(op).encoded_len(),
+            false => Op::estimated_bytes,
+        };
+        let mut embeds = false;
+        let ops = (self.all_ops())
+            .inspect(|op| embeds |= op.has_embedding() || has_embedder && has_content(op));
+        self.size = CommitSize::of(ops, &self.edges, bytes_of);
+        self.embeds = embeds;
+    }
 }
 
 /// What the deleted nodes leave behind, and is forgotten after the commit.
@@ -70,13 +100,11 @@ pub struct Orphans {
     pub names: BTreeSet<MemoryHash>,
 }
 
-type Properties = BTreeMap<Arc<str>, Value>;
 /// The properties and fields that were written to a stored entity. Null removes one.
 type Entries = [(Token, Value)];
 
 /// `None` if nothing changes. It takes the created entities out of `changes`, which frees them as the draft grows.
 pub fn draft(store: &EngineStore, changes: &mut Changes) -> Result<Option<Draft>, Error> {
-    // Operations are large, and a growing list would copy them repeatedly.
     let op_count = changes.deleted_nodes.len()
         + changes.created_nodes.len()
         + changes.stored_nodes.len()
@@ -89,21 +117,25 @@ pub fn draft(store: &EngineStore, changes: &mut Changes) -> Result<Option<Draft>
             catch_up: None,
             edges: Vec::with_capacity(changes.stored_relationships.len()),
             sources: BTreeMap::new(),
-            ops: Vec::with_capacity(op_count),
+            ops: OpList::with_capacity(op_count),
             revised: Vec::new(),
             orphans: Orphans::default(),
             edge_bytes: 0,
             bytes: 0,
+            size: CommitSize::default(),
+            embeds: false,
             memory: Grant::new(&store.link.call.account),
         },
         changed: Chunks::default(),
         deleted: Chunks::default(),
+        revised_bytes: 0,
     };
     builder.add(changes)?;
     let mut draft = builder.draft;
     if draft.ops.is_empty() && draft.revised.is_empty() && draft.edges.is_empty() {
         return Ok(None);
     }
+    draft.measure(store);
     draft.validation = validation(store, &draft)?;
     Ok(Some(draft))
 }
@@ -113,6 +145,8 @@ struct Builder<'a> {
     draft: Draft,
     changed: Chunks,
     deleted: Chunks,
+    /// The memory of [`Draft::revised`].
+    revised_bytes: usize,
 }
 
 impl Builder<'_> {
@@ -181,7 +215,7 @@ impl Builder<'_> {
                 && !it.unset_properties.contains(PROPERTY)
                 && !partial.contains(&it.id));
             match is_plain {
-                true => self.draft.ops.push(op),
+                true => self.append(op),
                 false => self.draft.revised.push(op),
             }
         }
@@ -219,16 +253,19 @@ impl Builder<'_> {
     fn count(&mut self, bytes: usize) -> Result<(), Error> {
         let draft = &mut self.draft;
         draft.bytes += bytes;
-        let ops = (draft.ops.len() + draft.revised.len()) * (size_of::<Op>() + TREE_BYTES);
-        let lists = ops + size_of_val(&draft.edges[..]);
-        let charged = (draft.bytes + lists).saturating_sub(UNCHARGED_BYTES);
+        let held = draft.ops.memory_bytes() + draft.edge_bytes + size_of_val(&draft.edges[..]);
+        let charged = (held + self.revised_bytes).saturating_sub(UNCHARGED_BYTES);
         self.store.link.cover(&draft.memory, charged)
     }
 
     fn push(&mut self, op: Op) -> Result<(), Error> {
         self.count(op.estimated_bytes())?;
-        self.draft.ops.push(op);
+        self.append(op);
         Ok(())
+    }
+
+    fn append(&mut self, op: Op) {
+        self.draft.ops.push((self.draft.ops.len() as u32, op));
     }
 
     fn edit(&mut self, (part, key): (usize, EdgeKey), edit: EdgeEdit) -> Result<(), Error> {
@@ -359,7 +396,7 @@ impl Builder<'_> {
         tokens.iter().map(|it| self.store.name(*it)).collect()
     }
 
-    fn named(&self, written: &Entries) -> Result<Properties, Error> {
+    fn named(&self, written: &Entries) -> Result<Map, Error> {
         let entries = written.iter();
         entries
             .map(|(key, it)| Ok((self.store.name(*key)?, it.clone())))
@@ -426,12 +463,11 @@ impl Builder<'_> {
     fn update_record(&mut self, mut update: Update, written: &Entries) -> Result<(), Error> {
         let (id, mut written) = (update.id.clone(), self.named(written)?);
         // The element id shows again once no property hides it.
-        if let Some(given) = written.get_mut(ID_FIELD)
-            && given
-                .as_str()
-                .is_some_and(|it| self.store.plain_to_stored(it).is_ok_and(|it| it == id))
+        if let Some(given) = written.get(ID_FIELD).and_then(Value::as_str)
+            && self.store.plain_to_stored(given).is_ok_and(|it| it == id)
         {
-            *given = Value::Null;
+            let entries = written.iter().cloned();
+            written = entries.chain([(ID_FIELD.into(), Value::Null)]).collect();
         }
         let mut before = self.store.stored_node(&id)?;
         let is_chunk =
@@ -461,19 +497,17 @@ impl Builder<'_> {
         let op = Op::Update(update);
         self.count(op.estimated_bytes())?;
         match is_chunk {
-            true => self.draft.revised.push(op),
-            false => self.draft.ops.push(op),
+            true => {
+                self.revised_bytes += decoded_bytes(&op);
+                self.draft.revised.push(op);
+            }
+            false => self.append(op),
         }
         Ok(())
     }
 
     /// A stored property with the name of a field takes its place.
-    fn set_fields(
-        &self,
-        update: &mut Update,
-        written: &Properties,
-        stored: &Values,
-    ) -> Result<(), Error> {
+    fn set_fields(&self, update: &mut Update, written: &Map, stored: &Values) -> Result<(), Error> {
         let field = |name: &str| written.get(name).filter(|_| !stored.contains_key(name));
         if let Some(value) = field(CONTENT) {
             let content = nullable(CONTENT, "a string", value, Value::as_str)?;
@@ -533,7 +567,7 @@ impl Builder<'_> {
         (edit.bytes() <= EDGE_PROPERTIES_BYTES_MAX).then_some((edit, differs))
     }
 
-    fn edge_properties(&self, written: &Properties, before: &Values) -> Result<Values, Error> {
+    fn edge_properties(&self, written: &Map, before: &Values) -> Result<Values, Error> {
         let mut properties = merged(written, before, &RELATIONSHIP_FIELDS)?;
         if check_properties(&properties).is_err() {
             // Packed vectors have room of their own.
@@ -561,7 +595,7 @@ impl Builder<'_> {
     fn change_edge(
         &mut self,
         (part, key, handle): (usize, &EdgeKey, RelationshipId),
-        written: &Properties,
+        written: &Map,
         before: &Values,
     ) -> Result<(), Error> {
         if self.store.link.has_committed() {
@@ -625,9 +659,9 @@ fn nullable<'v, T>(
 }
 
 /// The stored properties after a write. One that Cypher shows as it was written keeps its form.
-fn merged(written: &Properties, before: &Values, fields: &[&str]) -> Result<Values, Error> {
+fn merged(written: &Map, before: &Values, fields: &[&str]) -> Result<Values, Error> {
     let mut after = before.clone();
-    for (key, value) in written {
+    for (key, value) in written.iter() {
         let stored = before.get(&**key);
         if fields.contains(&&**key) && stored.is_none() {
             continue;

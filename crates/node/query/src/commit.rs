@@ -7,9 +7,8 @@ use engram_api::base::status::is_not_applied;
 use engram_api::base::token::{Freshness, Positions};
 use engram_api::base::views::Pin;
 use engram_api::base::writes::{only_outcome, unfit, write_of};
-use engram_api::memories::content::text_writes::has_content;
 use engram_api::memories::documents::Forgotten;
-use engram_api::memories::pipeline::{Chunks, Door};
+use engram_api::memories::pipeline::{Chunks, Door, forgotten_by};
 use engram_api::memories::update::over_limit;
 use engram_cluster::control::PartitionRecord;
 use engram_cluster::routing::{Router, WriteError};
@@ -25,8 +24,8 @@ use super::QueryRoom;
 use super::changes::Draft;
 use super::coordinator::commit_across;
 use super::link::Link;
-use super::pieces::Share;
-use super::shares::{Validation, take_shares};
+use super::pieces::{PIECE_RECORDS, Share};
+use super::shares::{Shares, Validation};
 use super::turns::Opening;
 
 /// What the leader adds to a command: its envelope, and a context for each removal.
@@ -67,17 +66,9 @@ impl Link {
         })
     }
 
-    pub(crate) async fn commit_once(&self, draft: Draft) -> Result<Positions, Failure> {
+    pub(crate) async fn commit_once(&self, mut draft: Draft) -> Result<Positions, Failure> {
         let services = &self.call.services;
-        let ops = draft.ops.iter().chain(&draft.revised);
-        // The exact size takes a copy of each operation, and matters only near a limit.
-        let is_limited = services.base.has_quota(&draft.space)
-            || !services.base.has_room_to_write(draft.bytes as u64);
-        let bytes_of: fn(&Op) -> usize = match is_limited {
-            true => |op| log::op::Op::from(op).encoded_len(),
-            false => Op::estimated_bytes,
-        };
-        let need = rules::commits(&self.call.space, ops, &draft.edges, bytes_of);
+        let need = rules::commits(&self.call.space, std::mem::take(&mut draft.size));
         let receipt = services
             .base
             .authorize_step(&self.call.caller, need)
@@ -100,19 +91,39 @@ impl Link {
 impl QueryRoom {
     async fn commit_draft(&self, mut draft: Draft, link: &Link) -> Result<Positions, Failure> {
         let (space, deadline) = (draft.space.clone(), link.deadline());
-        let embeds = |op: &Op| op.has_embedding() || space.embedder().is_some() && has_content(op);
-        if draft.ops.iter().chain(&draft.revised).any(embeds) {
+        if draft.embeds {
             self.base.inner.room.admit_embeddings().await?;
         }
-        let exempt = draft.ops.len();
-        draft.ops.append(&mut draft.revised);
-        let ops = Vec::from_iter((0..).zip(draft.ops));
-        let door = Door::Atomic { exempt };
-        let staged = self.memories.stage(&space, ops, door, deadline).await?;
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
-        let touched = self.memories.before_commit(&reading, &staged.ops).await?;
-        draft.ops = staged.ops.into_iter().map(|(_, op)| op).collect();
-        let mut repair = staged.repair;
+        let mut shares = Shares::new(&space.partitions, &mut draft);
+        let (mut bytes, mut forgotten) = (draft.edge_bytes, Vec::new());
+        let first_revised = draft.ops.len() as u32;
+        let (mut ops, mut rest) = std::mem::take(&mut draft.ops).split();
+        let mut touched = None;
+        // Only the revised operations, which come last, can need a repair.
+        let (mut repair, touched) = loop {
+            let (door, is_last) = (Door::Atomic { exempt: ops.len() }, rest.len() == 0);
+            if is_last {
+                ops.extend((first_revised..).zip(draft.revised.drain(..)));
+            }
+            let staged = self.memories.stage(&space, ops, door, deadline).await?;
+            let mut all = self.memories.before_commit(&reading, &staged.ops).await?;
+            touched.take().into_iter().for_each(|it| all.join(it));
+            // The operations now have their terms and vectors.
+            bytes += (staged.ops.iter().map(|it| guessed_bytes(&it.1))).sum::<usize>();
+            forgotten.extend(staged.ops.iter().filter_map(|it| forgotten_by(&it.1)));
+            shares.add(staged.ops);
+            if is_last {
+                break (staged.repair, all);
+            }
+            let decode = move || {
+                (
+                    Vec::from_iter(rest.by_ref().take(PIECE_RECORDS.get())),
+                    rest,
+                )
+            };
+            (touched, (ops, rest)) = (Some(all), link.seams().blocking(decode).await);
+        };
         for id in &draft.orphans.documents {
             let mut first = Forgotten::detached(id.to_string());
             first.newest_millis = self
@@ -122,9 +133,12 @@ impl QueryRoom {
             repair.chunks.push(Chunks::Forgotten(first));
         }
         repair.unlinked.extend(&draft.orphans.names);
-        let departure = self.memories.departure_by(&reading, &draft.ops).await?;
+        let departure = self
+            .memories
+            .departure_of(&reading, forgotten.into_iter())
+            .await?;
         let mut intent = self.memories.intend(&space, &repair).await;
-        let committed = propose(link, draft).await;
+        let committed = propose(link, draft.validation, (shares.finish(), bytes)).await;
         self.memories
             .discard_if_refused(&mut intent, committed.as_ref().err())
             .await;
@@ -151,12 +165,13 @@ impl QueryRoom {
     }
 }
 
-async fn propose(link: &Link, mut draft: Draft) -> Result<Positions, Failure> {
-    // The operations now have their terms and vectors.
-    let bytes = draft.edge_bytes + draft.ops.iter().map(guessed_bytes).sum::<usize>();
-    let mut shares = take_shares(&mut draft);
+async fn propose(
+    link: &Link,
+    validation: Validation,
+    (mut shares, bytes): (Vec<Share>, usize),
+) -> Result<Positions, Failure> {
     let first = shares[0].place.id;
-    let committed = match draft.validation {
+    let committed = match validation {
         Validation::Within(premises, reads) => {
             commit_within(link, (shares.swap_remove(0), bytes), premises, reads).await
         }
@@ -209,7 +224,7 @@ async fn commit_within(
     let mut command = PartitionCommand::Commit(Box::new(Commit {
         premises,
         edges: share.edges,
-        write: write_of(link.next_requester()?, share.ops),
+        write: write_of(link.next_requester()?, share.ops.into_vec()),
     }));
     let committed = match fits_entry(&command, bytes) {
         true => committed_at(
@@ -225,7 +240,7 @@ async fn commit_within(
             let share = Share {
                 place,
                 edges: command.edge_edits().to_vec(),
-                ops: ops.unwrap_or_default(),
+                ops: ops.unwrap_or_default().into(),
             };
             Box::pin(commit_across(link, vec![share], vec![*reads])).await
         }

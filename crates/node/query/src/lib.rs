@@ -33,6 +33,7 @@ mod installed;
 mod link;
 mod lone_reads;
 mod memory;
+mod op_list;
 mod pieces;
 mod places;
 mod point;

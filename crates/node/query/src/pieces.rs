@@ -1,29 +1,28 @@
 //! Cuts what a large transaction writes in one partition into pieces, each of which is a log entry (ADR 0075).
 
+use std::iter::Chain;
 use std::vec::IntoIter;
 
 use engram_cluster::control::PartitionRecord;
-use engram_core::command::Op;
 use engram_core::keys::encoded_bytes;
 use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::planted::{Limit, limit};
 use engram_core::transaction::EdgeEdit;
 use engram_core::types::EdgeKey;
 
-/// The records that a transaction changes with one log entry in a partition. Other writers wait while that is applied.
-pub const ENTRY_RECORDS_MAX: Limit = limit(32_768, 96);
+use super::op_list::{ENTRY_RECORDS_MAX, Encoded, Indexed, OpList};
+
 /// A piece ends at so many records or bytes. Its lock can then name most of its values.
-const PIECE_RECORDS: Limit = limit(4_096, 32);
+pub const PIECE_RECORDS: Limit = limit(4_096, 32);
 const PIECE_BYTES: usize = 1 << 20;
 
 type Edges = Vec<(EdgeKey, EdgeEdit)>;
-type Ops = Vec<(u32, Op)>;
 
 /// What a transaction writes in one partition.
 pub struct Share {
     pub place: PartitionRecord,
     pub edges: Edges,
-    pub ops: Ops,
+    pub ops: OpList,
 }
 
 /// Yields the writes of a share in their order.
@@ -32,7 +31,7 @@ pub struct Pieces {
     /// Of the whole share in the log.
     pub bytes: usize,
     edges: IntoIter<(EdgeKey, EdgeEdit)>,
-    ops: IntoIter<(u32, Op)>,
+    ops: Chain<IntoIter<Indexed>, Encoded>,
     /// The records of each piece.
     lengths: IntoIter<usize>,
 }
@@ -60,12 +59,13 @@ fn cut(sizes: impl Iterator<Item = usize>) -> (Vec<usize>, usize) {
 impl From<Share> for Pieces {
     fn from(Share { place, edges, ops }: Share) -> Self {
         let sizes = edges.iter().map(encoded_bytes);
-        let (lengths, bytes) = cut(sizes.chain(ops.iter().map(encoded_bytes)));
+        let (lengths, bytes) = cut(sizes.chain(ops.sizes()));
+        let (decoded, encoded) = ops.split();
         Self {
             place,
             bytes,
             edges: edges.into_iter(),
-            ops: ops.into_iter(),
+            ops: decoded.into_iter().chain(encoded),
             lengths: lengths.into_iter(),
         }
     }
@@ -76,7 +76,7 @@ impl Pieces {
         self.lengths.len()
     }
 
-    pub fn take_next(&mut self) -> Option<(Edges, Ops)> {
+    pub fn take_next(&mut self) -> Option<(Edges, Vec<Indexed>)> {
         let length = self.lengths.next()?;
         let edges = Vec::from_iter(self.edges.by_ref().take(length));
         let ops = self.ops.by_ref().take(length - edges.len()).collect();

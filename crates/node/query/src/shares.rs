@@ -11,7 +11,8 @@ use engram_core::transaction::{Premises, ReadKeys, is_in_every_partition};
 use engram_cypher::Error;
 
 use super::changes::Draft;
-use super::pieces::{ENTRY_RECORDS_MAX, Share};
+use super::op_list::{ENTRY_RECORDS_MAX, Indexed, OpList};
+use super::pieces::Share;
 use super::store::EngineStore;
 
 /// Changes take at most so many times their estimate in the log.
@@ -39,20 +40,19 @@ fn parts_of(places: &[PartitionRecord], op: &Op) -> Range<usize> {
 pub fn validation(store: &EngineStore, draft: &Draft) -> Result<Validation, Error> {
     if let Some((_, excerpt)) = store.snapshot().excerpt() {
         let slots = store.snapshot().parts[0].place.slots;
-        let mut ops = draft.ops.iter().chain(&draft.revised);
-        return match draft.edges.is_empty() && ops.all(|it| slots.contains(it.home())) {
+        return match draft.edges.is_empty() && draft.all_ops().all(|it| slots.contains(it.home())) {
             true => Ok(Validation::Within(excerpt.premises.clone(), None)),
             false => Err(store.unfit()),
         };
     }
     let (places, mut part, mut known) = (&draft.space.partitions, 0, None);
     let records = draft.edges.len() + draft.ops.len() + draft.revised.len();
-    let is_large = records > ENTRY_RECORDS_MAX.get();
+    let is_large = records > ENTRY_RECORDS_MAX.get() || draft.ops.has_encoded();
     if places.len() > 1 || is_large {
         let mut reads = store.read_keys()?;
         let mut used = BTreeSet::from_iter(draft.sources.values().copied());
-        let ops = draft.ops.iter().chain(&draft.revised);
-        used.extend(ops.flat_map(|it| parts_of(places, it)));
+        let ops = draft.all_ops().take_while(|_| !is_large);
+        used.extend(ops.flat_map(|it| parts_of(places, &it)));
         used.extend((0..reads.len()).filter(|it| !reads[*it].is_empty()));
         if used.len() > 1 || is_large {
             let reads = store.snapshot().views().map(View::pin).zip(reads).collect();
@@ -82,30 +82,58 @@ pub fn validation(store: &EngineStore, draft: &Draft) -> Result<Validation, Erro
     ))
 }
 
-/// Takes the writes out of a draft, and returns a share for each partition that has any.
-pub fn take_shares(draft: &mut Draft) -> Vec<Share> {
-    let ops = (0..).zip(std::mem::take(&mut draft.ops));
-    let (edges, places) = (std::mem::take(&mut draft.edges), &draft.space.partitions);
-    if let [place] = places[..] {
-        let ops = ops.collect();
-        return vec![Share { place, edges, ops }];
+/// Collects what a transaction writes in each partition.
+pub struct Shares<'a> {
+    places: &'a [PartitionRecord],
+    by_part: BTreeMap<usize, Share>,
+    is_large: bool,
+}
+
+impl<'a> Shares<'a> {
+    /// Takes the edges out of a draft that has its operations yet.
+    pub fn new(places: &'a [PartitionRecord], draft: &mut Draft) -> Self {
+        let mut shares = Self {
+            places,
+            by_part: BTreeMap::new(),
+            is_large: draft.ops.has_encoded(),
+        };
+        let edges = std::mem::take(&mut draft.edges);
+        if let [_] = places {
+            shares.of(0).edges = edges;
+        } else {
+            for edge in edges {
+                shares.of(draft.sources[&edge.0.from]).edges.push(edge);
+            }
+        }
+        shares
     }
-    let mut shares = BTreeMap::<usize, (Vec<_>, Vec<_>)>::new();
-    for edge in edges {
-        let part = draft.sources[&edge.0.from];
-        shares.entry(part).or_default().0.push(edge);
+
+    fn of(&mut self, part: usize) -> &mut Share {
+        self.by_part.entry(part).or_insert_with(|| Share {
+            place: self.places[part],
+            edges: Vec::new(),
+            ops: match self.is_large {
+                true => OpList::encoding(),
+                false => OpList::default(),
+            },
+        })
     }
-    for op in ops {
-        let parts = parts_of(places, &op.1);
-        let copies = std::iter::repeat_n(op, parts.len());
-        for (part, op) in parts.zip(copies) {
-            shares.entry(part).or_default().1.push(op);
+
+    pub fn add(&mut self, ops: Vec<Indexed>) {
+        if self.places.len() == 1 && !self.is_large && self.of(0).ops.is_empty() {
+            return self.of(0).ops = ops.into();
+        }
+        for op in ops {
+            let parts = parts_of(self.places, &op.1);
+            let copies = std::iter::repeat_n(op, parts.len());
+            for (part, op) in parts.zip(copies) {
+                self.of(part).ops.push(op);
+            }
         }
     }
-    let shares = shares.into_iter().map(|(part, (edges, ops))| Share {
-        place: places[part],
-        edges,
-        ops,
-    });
-    shares.collect()
+
+    /// A share for each partition that has writes.
+    pub fn finish(self) -> Vec<Share> {
+        self.by_part.into_values().collect()
+    }
 }

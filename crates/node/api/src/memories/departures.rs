@@ -107,17 +107,14 @@ impl MemoriesRoom {
         })
     }
 
-    /// The departure of the memories that these operations forget.
-    pub fn departure_by<'a>(
+    /// The departure of memories that are about to be forgotten.
+    pub fn departure_of<'a>(
         &'a self,
         reading: &'a Reading<'a>,
-        ops: &'a [Op],
+        forgotten: impl Iterator<Item = MemoryHash>,
     ) -> BoxFuture<'a, Result<Departure, Failure>> {
+        let hashes = Vec::from_iter(forgotten.filter(|_| reading.space.text.is_some()));
         Box::pin(async move {
-            let hashes = Vec::from_iter(ops.iter().filter_map(|op| match op {
-                Op::Forget(forget) if reading.space.text.is_some() => Some(forget.id.hash()),
-                _ => None,
-            }));
             let filter = format!("label = {MESSAGE_LABEL:?} or property.{SUPERSEDED} = true");
             let leaving = self.matches_among(reading, &hashes, &filter).await?;
             self.departure(reading, &leaving).await

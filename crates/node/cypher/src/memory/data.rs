@@ -1,6 +1,6 @@
 //! The tables of the in-memory store, and how changes apply to them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -12,7 +12,7 @@ use crate::store::{
     Token,
 };
 use crate::transaction::{Changes, NodeChange, RelationshipChange};
-use crate::value::{NodeId, RelationshipId, Value};
+use crate::value::{Map, NodeId, RelationshipId, Value};
 
 /// Properties and fields.
 pub(super) type Properties = Vec<(Token, Value)>;
@@ -196,18 +196,13 @@ impl Data {
     }
 
     /// The new properties, and the old fields that were not written.
-    fn merge(
-        &mut self,
-        mut kept: Properties,
-        new: BTreeMap<Arc<str>, Value>,
-        fields: &[&str],
-    ) -> Properties {
+    fn merge(&mut self, mut kept: Properties, new: Map, fields: &[&str]) -> Properties {
         kept.retain(|(key, _)| {
             let name = &*self.names[key.0 as usize];
             fields.contains(&name) && !new.contains_key(name)
         });
-        let new = new.into_iter().filter(|it| !it.1.is_null());
-        kept.extend(new.map(|(name, value)| (self.token(&name), value)));
+        let new = new.iter().filter(|it| !it.1.is_null());
+        kept.extend(new.map(|(name, value)| (self.token(name), value.clone())));
         kept
     }
 

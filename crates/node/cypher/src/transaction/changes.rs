@@ -1,11 +1,10 @@
 //! What a transaction wrote, in names rather than tokens.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::schema::SchemaChange;
 use crate::store::{Identity, Token};
-use crate::value::{NodeId, RelationshipId, Value};
+use crate::value::{Map, NodeId, RelationshipId, Value};
 
 /// The net effect of a transaction: an entity appears at most once, and not at all if it was created and then deleted.
 /// A created node may have the identity of a deleted one.
@@ -67,7 +66,7 @@ pub struct NodeChange {
     pub labels: Vec<Arc<str>>,
     /// All properties, and the fields that were written. `_id` is among them only if it is, or was, an ordinary
     /// property. Only a field that was removed is null.
-    pub properties: BTreeMap<Arc<str>, Value>,
+    pub properties: Map,
 }
 
 #[derive(Clone, Debug)]
@@ -86,5 +85,5 @@ pub struct RelationshipKey {
 pub struct RelationshipChange {
     pub key: RelationshipKey,
     /// As in [`NodeChange::properties`].
-    pub properties: BTreeMap<Arc<str>, Value>,
+    pub properties: Map,
 }

@@ -1,8 +1,5 @@
 //! Turns the buffer into [`Changes`].
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use super::changes::{
     Changes, NodeChange, RelationshipChange, RelationshipKey, StoredNode, StoredRelationship,
 };
@@ -10,7 +7,7 @@ use super::graph::{Buffer, Entity, Graph};
 use super::records::Record;
 use crate::error::Result;
 use crate::store::{Store, Token};
-use crate::value::{NodeId, Path, RelationshipId, Value};
+use crate::value::{Map, NodeId, Path, RelationshipId, Value};
 
 /// The values of a batch whose nodes are looked up together after its commit.
 const VALUES_AHEAD: usize = 4_096;
@@ -92,13 +89,9 @@ impl Graph<'_> {
         })
     }
 
-    fn exported_properties(
-        &self,
-        entity: Entity,
-        record: &Record,
-    ) -> Result<BTreeMap<Arc<str>, Value>> {
+    fn exported_properties(&self, entity: Entity, record: &Record) -> Result<Map> {
         let mut exported = match entity.is_created() {
-            true => BTreeMap::new(),
+            true => Vec::with_capacity(record.properties.len()),
             false => (self.stored_entries(entity)?.into_iter())
                 .map(|(key, value)| Ok((self.name(key)?, value)))
                 .collect::<Result<_>>()?,
@@ -112,10 +105,10 @@ impl Graph<'_> {
                 false => self.is_field(entity, key),
             };
             if is_exported {
-                exported.insert(self.name(key)?, value.clone());
+                exported.push((self.name(key)?, value.clone()));
             }
         }
-        Ok(exported)
+        Ok(Map::from_iter(exported))
     }
 
     /// Commits the buffer through `commit` and empties it. The handles of created entities in `values` become those

@@ -98,7 +98,10 @@ fn changes_are_the_net_effect() {
     assert!(changes(&store, "MATCH (a:A) SET a:A REMOVE a.absent, a:B").is_empty());
     let changed = changes(&store, "MATCH (a:A) SET a.x = 5, a:B REMOVE a.y").changed_nodes;
     assert_eq!(changed[0].labels, ["A".into(), "B".into()]);
-    assert_eq!(changed[0].properties, [("x".into(), Value::Int(5))].into());
+    assert_eq!(
+        changed[0].properties.entries(),
+        [("x".into(), Value::Int(5))]
+    );
     let deleted = changes(
         &store,
         "MATCH (a:A)-[r]->() SET a.x = 2, r.x = 2 DETACH DELETE a",
@@ -142,13 +145,12 @@ fn fields_are_read_and_written_one_by_one() {
     assert_eq!(rows(&store, text), "'a', 'text', ['y'], {y: 2}, 2.0, {}");
     let changed = changes(&store, "MATCH (n {x: 1}) REMOVE n._confidence").changed_nodes;
     assert_eq!(
-        changed[0].properties,
+        changed[0].properties.entries(),
         [
             ("_confidence".into(), Value::Null),
             ("_id_is_given".into(), Value::Bool(true)),
             ("x".into(), Value::Int(1))
         ]
-        .into()
     );
     let returned = read(&store, "MATCH (n {x: 1}) RETURN n").rows;
     assert!(matches!(&returned[0][0], Output::Node(it) if it.content.as_deref() == Some("text")));

@@ -3,6 +3,8 @@
 //! The rules are written in the table of operations, in the terms defined here. The gRPC door calls the rule
 //! for every request, so an operation without one does not compile.
 
+use std::borrow::Borrow;
+
 use engram_cluster::control::history::BRANCH_SEPARATOR;
 use engram_core::command::Op;
 use engram_core::device_sync::{DeviceId, Model};
@@ -366,59 +368,85 @@ pub fn may_write(space: &str) -> Need<'_> {
     changes(space).named("query")
 }
 
+/// What the changes of a transaction take of quotas.
+#[derive(Default)]
+pub struct CommitSize {
+    memories: u64,
+    rewritten: u64,
+    forgotten: u64,
+    records: usize,
+    bytes: usize,
+    texts: Texts<'static>,
+    added: Additions,
+}
+
+impl CommitSize {
+    pub fn of(
+        ops: impl Iterator<Item = impl Borrow<Op>>,
+        edges: &[(EdgeKey, EdgeEdit)],
+        bytes_of: fn(&Op) -> usize,
+    ) -> Self {
+        let (mut memories, mut rewritten, mut forgotten) = (0, 0, 0);
+        let (mut records, mut bytes) = (0, 0);
+        let (mut texts, mut added) = (Texts::default(), Additions::default());
+        for op in ops {
+            let op = op.borrow();
+            match op {
+                Op::Remember(it) if is_schema_id(it.id.as_str()) => {}
+                Op::Update(it) if is_schema_id(it.id.as_str()) => {}
+                Op::Remember(it) => {
+                    memories += 1;
+                    texts = texts.with(&it.content, it.embedding.is_none());
+                }
+                Op::Update(it) => {
+                    rewritten += 1;
+                    let content = it.content.as_deref().unwrap_or_default();
+                    texts = texts.with(content, it.embedding.is_none());
+                }
+                Op::Forget(_) => {
+                    forgotten += 1;
+                    continue;
+                }
+                _ => {}
+            }
+            let size = bytes_of(op);
+            (records, bytes) = (records + 1, bytes + size);
+            if let Ok(id) = op.memory_or_slot() {
+                let is_new = op.memory().is_some() && !is_schema_id(id.as_str());
+                added.add(id.as_str(), is_new.into(), stored_bytes(1, size));
+            }
+        }
+        for (_, edit) in edges {
+            if let EdgeEdit::Properties(_) = edit {
+                (records, bytes) = (records + 1, bytes + edit.bytes());
+            }
+        }
+        Self {
+            memories,
+            rewritten,
+            forgotten,
+            records,
+            bytes,
+            texts,
+            added,
+        }
+    }
+}
+
 /// For the changes of a transaction. One that only deletes is allowed over quota.
-pub fn commits<'a, 'o>(
-    space: &'a str,
-    ops: impl Iterator<Item = &'o Op>,
-    edges: &[(EdgeKey, EdgeEdit)],
-    bytes_of: fn(&Op) -> usize,
-) -> Need<'a> {
-    let (mut memories, mut rewritten, mut forgotten) = (0, 0, 0);
-    let (mut records, mut bytes) = (0, 0);
-    let (mut texts, mut added) = (Texts::default(), Additions::default());
-    for op in ops {
-        match op {
-            Op::Remember(it) if is_schema_id(it.id.as_str()) => {}
-            Op::Update(it) if is_schema_id(it.id.as_str()) => {}
-            Op::Remember(it) => {
-                memories += 1;
-                texts = texts.with(&it.content, it.embedding.is_none());
-            }
-            Op::Update(it) => {
-                rewritten += 1;
-                let content = it.content.as_deref().unwrap_or_default();
-                texts = texts.with(content, it.embedding.is_none());
-            }
-            Op::Forget(_) => {
-                forgotten += 1;
-                continue;
-            }
-            _ => {}
-        }
-        let size = bytes_of(op);
-        (records, bytes) = (records + 1, bytes + size);
-        if let Ok(id) = op.memory_or_slot() {
-            let is_new = op.memory().is_some() && !is_schema_id(id.as_str());
-            added.add(id.as_str(), is_new.into(), stored_bytes(1, size));
-        }
-    }
-    for (_, edit) in edges {
-        if let EdgeEdit::Properties(_) = edit {
-            (records, bytes) = (records + 1, bytes + edit.bytes());
-        }
-    }
-    let bytes = stored_bytes(records, bytes);
-    let need = match records {
-        0 => forgets(space, false, forgotten),
+pub fn commits(space: &str, size: CommitSize) -> Need<'_> {
+    let (memories, bytes) = (size.memories, stored_bytes(size.records, size.bytes));
+    let need = match size.records {
+        0 => forgets(space, false, size.forgotten),
         _ => Need::new(
             Reach::Space(space),
             Effect::Write(Growth::Known { memories, bytes }),
         )
-        .rewriting(rewritten),
+        .rewriting(size.rewritten),
     };
     Need {
-        added,
-        texts,
+        added: size.added,
+        texts: size.texts,
         ..need
     }
     .named("commit")

@@ -76,6 +76,19 @@ impl Touched {
         touched
     }
 
+    pub fn join(&mut self, mut other: Self) {
+        for (own, other) in [
+            (&mut self.written, &mut other.written),
+            (&mut self.removed, &mut other.removed),
+        ] {
+            // The smaller set is the one that is inserted.
+            if own.len() < other.len() {
+                std::mem::swap(own, other);
+            }
+            own.extend(std::mem::take(other));
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.written.is_empty() && self.removed.is_empty()
     }

@@ -35,6 +35,14 @@ use crate::base::input::Requester;
 use crate::base::reads::Reading;
 use crate::base::token::{Freshness, Positions};
 
+/// The memory that an operation forgets.
+pub fn forgotten_by(op: &Op) -> Option<MemoryHash> {
+    match op {
+        Op::Forget(forget) => Some(forget.id.hash()),
+        _ => None,
+    }
+}
+
 /// The kind of call that writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Door {
@@ -170,7 +178,9 @@ impl MemoriesRoom {
         targets: Vec<MemoryHash>,
         positions: &mut Positions,
     ) -> Result<Vec<OpOutcome>, Failure> {
-        let departure = self.departure_by(reading, &ops).await?;
+        let departure = self
+            .departure_of(reading, ops.iter().filter_map(forgotten_by))
+            .await?;
         self.settle_departure(reading, departure, false).await?;
         let repair = Repair::of_names(targets);
         let intent = self.intend(reading.space, &repair).await;

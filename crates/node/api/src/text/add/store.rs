@@ -22,7 +22,7 @@ use crate::base::reads::Reading;
 use crate::base::token::Positions;
 use crate::base::writes::unfit;
 use crate::memories::documents::keep;
-use crate::memories::pipeline::Repair;
+use crate::memories::pipeline::{Repair, forgotten_by};
 use crate::text::TextRoom;
 
 /// Stored chunks that are read at once for what users have set on them.
@@ -223,7 +223,8 @@ impl TextRoom {
             steps.forget(document, &chunks)?;
             steps.replaced.extend(chunks);
         }
-        let departure = self.memories.departure_by(reading, &steps.first).await?;
+        let forgotten = steps.first.iter().filter_map(forgotten_by);
+        let departure = self.memories.departure_of(reading, forgotten).await?;
         self.memories
             .settle_departure(reading, departure, false)
             .await?;
