@@ -82,7 +82,7 @@ impl Records {
         mut cells: Vec<Cell<'c>>,
     ) -> Vec<Cell<'c>> {
         for (at, record) in self.among(handles) {
-            cells[at] = match record.properties.get(&key) {
+            cells[at] = match record.properties.get(key) {
                 _ if record.deleted => Cell::Omitted,
                 Some(value) if let Some(cell) = value.owned_cell() => cell,
                 Some(value) if value.cell() == Some(cells[at]) => continue,

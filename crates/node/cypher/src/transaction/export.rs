@@ -6,16 +6,11 @@ use super::changes::{
 use super::graph::{Buffer, Entity, Graph};
 use super::records::Record;
 use crate::error::Result;
-use crate::store::{Store, Token};
+use crate::store::Store;
 use crate::value::{Map, NodeId, Path, RelationshipId, Value};
 
 /// The values of a batch whose nodes are looked up together after its commit.
 const VALUES_AHEAD: usize = 4_096;
-
-fn written(record: &Record) -> Vec<(Token, Value)> {
-    let entries = record.properties.iter();
-    entries.map(|(key, it)| (*key, it.clone())).collect()
-}
 
 impl Graph<'_> {
     pub fn changes(&self) -> Result<Changes> {
@@ -29,7 +24,7 @@ impl Graph<'_> {
                 changes.stored_nodes.push(StoredNode {
                     handle,
                     labels: record.is_relabelled.then(|| record.labels.clone()),
-                    properties: written(record),
+                    properties: record.properties.as_slice().to_vec(),
                 });
                 continue;
             }
@@ -54,7 +49,7 @@ impl Graph<'_> {
             if record.identity.is_none() && self.store.commits_handles() {
                 changes.stored_relationships.push(StoredRelationship {
                     handle,
-                    properties: (!record.deleted).then(|| written(record)),
+                    properties: (!record.deleted).then(|| record.properties.as_slice().to_vec()),
                 });
                 continue;
             }
@@ -91,12 +86,12 @@ impl Graph<'_> {
 
     fn exported_properties(&self, entity: Entity, record: &Record) -> Result<Map> {
         let mut exported = match entity.is_created() {
-            true => Vec::with_capacity(record.properties.len()),
+            true => Vec::with_capacity(record.properties.as_slice().len()),
             false => (self.stored_entries(entity)?.into_iter())
                 .map(|(key, value)| Ok((self.name(key)?, value)))
                 .collect::<Result<_>>()?,
         };
-        for (&key, value) in &record.properties {
+        for &(key, ref value) in record.properties.as_slice() {
             let is_element_id = matches!(entity, Entity::Node(_))
                 && Some(key) == self.id_field()
                 && !self.is_id_as_data(entity, key, value)?;

@@ -224,7 +224,7 @@ impl<'a> Graph<'a> {
     #[inline]
     pub fn get(&self, entity: Entity, key: Token) -> Result<Value> {
         if let Some(record) = self.live_record(entity)? {
-            if let Some(value) = record.properties.get(&key) {
+            if let Some(value) = record.properties.get(key) {
                 return match entity {
                     Entity::Node(node) if self.is_embedding(key) => self
                         .store
@@ -253,8 +253,8 @@ impl<'a> Graph<'a> {
             Entity::Relationship(it) => self.store.relationship_properties(it)?,
         };
         if let Some(Record { properties, .. }) = record {
-            entries.retain(|it| !properties.contains_key(&it.0));
-            for (key, value) in properties.iter().filter(|it| !it.1.is_null()) {
+            entries.retain(|it| properties.get(it.0).is_none());
+            for (key, value) in properties.as_slice().iter().filter(|it| !it.1.is_null()) {
                 if !self.is_field(entity, *key) || self.is_id_as_data(entity, *key, value)? {
                     entries.push((*key, value.clone()));
                 }

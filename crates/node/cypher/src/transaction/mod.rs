@@ -4,6 +4,7 @@ mod batches;
 mod changes;
 mod columns;
 mod constraints;
+mod entries;
 mod export;
 mod graph;
 mod records;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
+use super::entries::Entries;
 use crate::error::Result;
 use crate::store::{Ends, Identity, Test, Token};
 use crate::value::Value;
@@ -36,7 +37,7 @@ pub(super) struct Record {
     /// The element ids of the ends of a created relationship.
     pub end_ids: Option<Box<[Arc<str>; 2]>>,
     /// The properties and fields that were written. Null hides a stored value, or the initial value of a field.
-    pub properties: FxHashMap<Token, Value>,
+    pub properties: Entries,
     /// The row of `LOAD CSV` that wrote it last.
     pub line: Option<(Arc<str>, i64)>,
     pub is_relabelled: bool,
@@ -141,7 +142,7 @@ impl Records {
 
     /// Adds a record that has no properties yet.
     pub fn push(&mut self, record: Record) -> usize {
-        debug_assert!(record.properties.is_empty());
+        debug_assert!(record.properties.as_slice().is_empty());
         let at = self.list.len();
         if !is_created(record.handle) {
             self.stored.insert(record.handle, at);
@@ -177,17 +178,14 @@ impl Records {
         if let Some(index) = self.by_value.get_mut().get_mut(&key)
             && at < index.covered
         {
-            if let Some(old) = properties.get(&key) {
+            if let Some(old) = properties.get(key) {
                 index.remove(old, at);
             }
             if let Some(value) = &value {
                 index.insert(value, at);
             }
         }
-        match value {
-            Some(value) => properties.insert(key, value),
-            None => properties.remove(&key),
-        }
+        properties.put(key, value)
     }
 
     pub(crate) fn set_line(&mut self, at: usize, line: (Arc<str>, i64)) {
@@ -278,7 +276,7 @@ impl Records {
         let mut by_value = self.by_value.borrow_mut();
         let index = by_value.entry(key).or_default();
         for (at, record) in self.list.iter().enumerate().skip(index.covered) {
-            match record.properties.get(&key) {
+            match record.properties.get(key) {
                 Some(value) => index.insert(value, at),
                 None if record.deleted || is_created(record.handle) => {}
                 None => index.insert(&stored(record.handle, key)?, at),

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use rustc_hash::{FxBuildHasher, FxHashMap};
-
+use super::entries::Entries;
 use super::graph::{Entity, Graph, deleted_error};
 use super::records::{Record, Records};
 use crate::error::{Error, ErrorKind, Result};
@@ -15,10 +14,10 @@ use crate::store::{
 };
 use crate::value::{NodeId, RelationshipId, Value};
 
-/// A record with its entries in the tables of identities and neighbours.
+/// A record with its entries in the tables of identities and neighbours, or in the index of one value.
 const RECORD_BYTES: usize = 384;
-/// A property or a label with its entries in the indexes, apart from the value.
-const ENTRY_BYTES: usize = 96;
+/// A property apart from its value, or a label with its entry in the index.
+const ENTRY_BYTES: usize = 32;
 
 fn entry_bytes(value: Option<&Value>) -> usize {
     value.map_or(0, |it| ENTRY_BYTES + it.size_bytes())
@@ -134,9 +133,8 @@ impl Graph<'_> {
         let entity = Entity::Node(node);
         let record = Record {
             identity: Some(identity.clone()),
-            properties: FxHashMap::with_capacity_and_hasher(
+            properties: Entries::with_capacity(
                 1 + properties.iter().filter(|it| !it.1.is_null()).count(),
-                FxBuildHasher,
             ),
             ..Record::default()
         };
@@ -322,8 +320,8 @@ impl Graph<'_> {
             Some(at) => at,
             None => self.add_record(entity, Record::default())?,
         };
-        let keys = self.records(entity).all()[at].properties.keys();
-        for key in keys.copied().collect::<Vec<_>>() {
+        let keys = self.records(entity).all()[at].properties.as_slice();
+        for key in Vec::from_iter(keys.iter().rev().map(|it| it.0)) {
             self.put(entity, at, key, None)?;
         }
         self.records_mut(entity).delete(at);

@@ -293,3 +293,14 @@ fn a_procedure_writes_only_if_it_says_so() {
         "ProcedureWrites"
     );
 }
+
+#[test]
+fn a_created_node_takes_under_700_bytes_of_the_statement() {
+    let (store, mut options) = (MemoryStore::new(), options());
+    let text = "UNWIND range(1, 10000) AS n CREATE (:Item {n: n})";
+    for (bytes_each, fits) in [(700, true), (400, false)] {
+        options.limits.memory_bytes_max = 10_000 * bytes_each;
+        let outcome = Transaction::new().execute(&store, &prepare(text, &[]).unwrap(), &options);
+        assert_eq!(outcome.is_ok(), fits, "{bytes_each} bytes for each node");
+    }
+}
