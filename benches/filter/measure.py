@@ -50,8 +50,10 @@ def in_worker(process: subprocess.Popen[str], request: Callable[[list[Query]], o
     return Search(turn, partial(processor_seconds, process.pid))
 
 
-def in_turns(systems: list[Search], queries: list[Query], exact: list[set[int]]) -> list[Result]:
-    for system in systems:
+def in_turns(
+    systems: list[Search], queries: list[Query], exact: list[set[int]], warms_up: bool = True
+) -> list[Result]:
+    for system in systems if warms_up else ():
         system.turn(Timer(), queries[-QUERIES_PER_TURN:])
     timers, hits = [Timer(it.clock) for it in systems], [0] * len(systems)
     parts = [slice(it, it + QUERIES_PER_TURN) for it in range(0, len(queries), QUERIES_PER_TURN)]

@@ -1,6 +1,7 @@
 """WordNet with added owner properties, and filters on them at fixed selectivities."""
 
 import json
+import math
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
@@ -37,15 +38,16 @@ def normalised(vectors: Vectors) -> Vectors:
 class Workload:
     """With a scale above 1, each further copy of a vector is mixed with a random other one."""
 
-    def __init__(self, wordnet: Path, scale: int) -> None:
+    def __init__(self, wordnet: Path, scale: float) -> None:
         self.random = np.random.default_rng(1)
         real = normalised(np.load(wordnet / "embeddings.f16.npy").astype(np.float32))
-        mixed = [normalised(real + 0.7 * self.random.permutation(real)) for _ in range(scale - 1)]
-        self.vectors: Vectors = np.concatenate([real, *mixed])
+        copies, self.size = math.ceil(scale), round(len(real) * scale)
+        mixed = [normalised(real + 0.7 * self.random.permutation(real)) for _ in range(copies - 1)]
+        self.vectors: Vectors = np.concatenate([real, *mixed])[: self.size]
         self.questions = normalised(np.load(wordnet / "queries.f16.npy").astype(np.float32))
         with (wordnet / "memories.jsonl").open(encoding="utf-8") as lines:
-            self.contents: list[str] = [json.loads(line)["content"] for line in lines] * scale
-        self.size = len(self.vectors)
+            contents = [json.loads(line)["content"] for line in lines] * copies
+        self.contents: list[str] = contents[: self.size]
         owners = self.random.permutation(self.size)
         self.columns = {"created": self.random.permutation(self.size)}
         for groups in GROUPS:
@@ -57,6 +59,10 @@ class Workload:
 
     def queries(self, kind: str, groups: int, count: int) -> list[Query]:
         return [Query(vector, self._conditions(kind, groups)) for vector in self.questions[:count]]
+
+    def each_for_another_owner(self, groups: int, count: int) -> list[Query]:
+        conditions = ([Condition(f"owner{groups}", "=", owner)] for owner in range(count))
+        return list(map(Query, self.questions, conditions))
 
     def _conditions(self, kind: str, groups: int) -> list[Condition]:
         match kind:
