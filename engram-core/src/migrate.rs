@@ -61,6 +61,8 @@ pub enum Rule {
     AnnouncedPrepares,
     /// Constraints hold for restores and associations too, and each constraint of a space in every scope.
     AllConstraints,
+    /// A purge also erases the properties of a memory's associations that have outlasted their evidence.
+    PurgedProperties,
 }
 
 impl Rule {
@@ -99,7 +101,8 @@ impl Rule {
             | Self::ConstraintRejections
             | Self::CommitDelays
             | Self::AnnouncedPrepares
-            | Self::AllConstraints => Release::FIFTH,
+            | Self::AllConstraints
+            | Self::PurgedProperties => Release::FIFTH,
         }
     }
 }

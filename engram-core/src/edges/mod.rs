@@ -22,7 +22,7 @@ pub(crate) use properties::Properties;
 pub(crate) use record::RecordError;
 pub use record::{EdgeRecord, digest};
 pub(crate) use record::{
-    StoredEdge, ValueReader, encode_record, has_properties, has_state, predates_properties,
+    Inherited, StoredEdge, ValueReader, encode_record, has_properties, has_state,
     put_encoded_record,
 };
 pub use state::{Base, Conflict, Contribution, Effect, Removal};

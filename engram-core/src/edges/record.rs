@@ -6,17 +6,20 @@
 //! A removal that has seen all evidence of an edge may not have seen the last write of a property. Such properties
 //! are stored with an empty `to` and an empty state, and only readers of properties see that record.
 
+use engram_types::record::encode_as;
 use serde::{Deserialize, Serialize};
 
 use super::state::EdgeState;
 use super::{EdgeValue, Properties};
 use crate::command::EvidenceSums;
-use crate::keys::encode_as;
 use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, Unit, Values};
 
 const VERSION: u8 = 2;
 /// A record of this version ends after its state. The digest of a state begins with this byte too.
 const WITHOUT_PROPERTIES: u8 = 1;
+/// Bits of the version byte, for [`Inherited`].
+const INHERITS_STATE: u8 = 0x10;
+const INHERITS_PROPERTIES: u8 = 0x20;
 /// The encoding of an empty map.
 const NO_PROPERTIES: &[u8] = &[0];
 
@@ -32,6 +35,33 @@ pub struct EdgeRecord {
 pub(crate) struct StoredEdge {
     pub record: Option<EdgeRecord>,
     pub properties: Option<Properties>,
+    pub inherited: Inherited,
+}
+
+/// The parts of an edge that a branch has not written. Its store leaves them out, so that a purge in its parent erases them.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Inherited {
+    pub state: bool,
+    pub properties: bool,
+}
+
+impl Inherited {
+    /// Of the bytes of a record. One that ends after its state says nothing about properties.
+    pub fn of(bytes: &[u8]) -> Self {
+        let version = bytes.first().copied().unwrap_or(VERSION);
+        Self {
+            state: version & INHERITS_STATE != 0,
+            properties: version & INHERITS_PROPERTIES != 0 || version == WITHOUT_PROPERTIES,
+        }
+    }
+
+    pub fn is_any(self) -> bool {
+        self.state || self.properties
+    }
+}
+
+fn is_current(version: u8) -> bool {
+    version & !(INHERITS_STATE | INHERITS_PROPERTIES) == VERSION
 }
 
 /// Why bytes are no edge record.
@@ -43,7 +73,7 @@ pub enum RecordError {
     Malformed { reason: String },
 }
 
-fn malformed(reason: impl ToString) -> RecordError {
+fn malformed(reason: impl std::fmt::Display) -> RecordError {
     RecordError::Malformed {
         reason: reason.to_string(),
     }
@@ -54,38 +84,42 @@ fn split(bytes: &[u8]) -> Result<(&str, EdgeState, &[u8]), RecordError> {
     let (&version, body) = bytes
         .split_first()
         .ok_or_else(|| malformed("it is empty"))?;
-    if !matches!(version, WITHOUT_PROPERTIES | VERSION) {
+    if !is_current(version) && version != WITHOUT_PROPERTIES {
         return Err(RecordError::Version { found: version });
     }
     let ((to, state), rest): ((&str, EdgeState), _) =
         postcard::take_from_bytes(body).map_err(malformed)?;
     state.check().map_err(malformed)?;
-    match (version, rest) {
-        (WITHOUT_PROPERTIES, []) => Ok((to, state, NO_PROPERTIES)),
-        (VERSION, NO_PROPERTIES | [1..=u8::MAX, _, ..]) => Ok((to, state, rest)),
+    match (is_current(version), rest) {
+        (false, []) => Ok((to, state, NO_PROPERTIES)),
+        (true, NO_PROPERTIES | [1..=u8::MAX, _, ..]) => Ok((to, state, rest)),
         _ => Err(malformed("it has the wrong length")),
     }
 }
 
 /// Whether the bytes of a record hold an [`EdgeRecord`], and not only properties.
 pub(crate) fn has_state(bytes: &[u8]) -> bool {
-    !bytes.starts_with(&[VERSION, 0])
-}
-
-/// Whether a release that stored properties under a key of their own wrote the record.
-pub(crate) fn predates_properties(bytes: &[u8]) -> bool {
-    bytes.first() == Some(&WITHOUT_PROPERTIES)
+    bytes.get(1) != Some(&0)
 }
 
 /// The bytes of a record, unless there is nothing to store.
 pub(crate) fn encode_record(
     record: Option<&EdgeRecord>,
     properties: Option<&Properties>,
+    inherited: Inherited,
 ) -> Option<Vec<u8>> {
+    let version = VERSION
+        | if inherited.state { INHERITS_STATE } else { 0 }
+        | if inherited.properties {
+            INHERITS_PROPERTIES
+        } else {
+            0
+        };
     let (no_state, no_properties) = (EdgeState::default(), Properties::default());
     let head = record.map_or(("", &no_state), |it| (it.to.as_str(), &it.state));
     let whole = (head, properties.unwrap_or(&no_properties));
-    (record.is_some() || !whole.1.is_empty()).then(|| encode_as(VERSION, &whole))
+    (record.is_some() || !whole.1.is_empty() || inherited.is_any())
+        .then(|| encode_as(version, &whole))
 }
 
 impl EdgeRecord {
@@ -108,7 +142,11 @@ impl EdgeRecord {
 
 impl StoredEdge {
     pub fn encode(&self) -> Option<Vec<u8>> {
-        encode_record(self.record.as_ref(), self.properties.as_ref())
+        encode_record(
+            self.record.as_ref(),
+            self.properties.as_ref(),
+            self.inherited,
+        )
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
@@ -121,16 +159,53 @@ impl StoredEdge {
         };
         Ok(Self {
             record: to.map_err(malformed)?.map(|to| EdgeRecord { to, state }),
+            inherited: Inherited {
+                properties: is_current(bytes[0]) && Inherited::of(bytes).properties,
+                ..Inherited::of(bytes)
+            },
             properties: (!properties.is_empty()).then_some(properties),
         })
     }
 
-    /// The edge as it is read from the past or from a parent: sums that every removal has seen.
-    pub fn inherited(to: MemoryId, sums: &EvidenceSums, values: Values) -> Self {
-        let state = EdgeState::inherited(sums);
+    /// An edge of the past or of a parent, whose state and properties every removal has seen.
+    pub fn past(record: Option<EdgeRecord>, properties: Option<Properties>) -> Self {
+        let properties = properties.filter(|it| !it.is_empty());
         Self {
-            record: Some(EdgeRecord { to, state }),
-            properties: Some(Properties::written(Sequence(0), values)),
+            inherited: Inherited {
+                state: record.is_some(),
+                properties: properties.is_some(),
+            },
+            record,
+            properties: properties.map(Properties::into_inherited),
+        }
+    }
+
+    /// As [`Self::past`], from sums and values.
+    pub fn of_sums(to: MemoryId, sums: &EvidenceSums, values: Values) -> Self {
+        let record = EdgeRecord {
+            to,
+            state: EdgeState::inherited(sums),
+        };
+        Self::past(Some(record), Some(Properties::written(Sequence(0), values)))
+    }
+
+    /// Replaces the parts that `inherited` names by those of `parent`.
+    pub fn inherit(&mut self, inherited: Inherited, parent: Self) {
+        if inherited.state {
+            (self.record, self.inherited.state) = (parent.record, parent.inherited.state);
+        }
+        if inherited.properties {
+            self.properties = parent.properties;
+            self.inherited.properties = parent.inherited.properties;
+        }
+    }
+
+    /// What a branch stores.
+    pub fn own(self) -> Self {
+        Self {
+            record: self.record.filter(|_| !self.inherited.state),
+            properties: self.properties.filter(|_| !self.inherited.properties),
+            inherited: self.inherited,
         }
     }
 }
@@ -155,7 +230,9 @@ impl ValueReader {
     ) -> Result<(&'a str, EdgeValue, &'a [u8]), RecordError> {
         // An id of under 128 bytes has a length of one byte.
         let parts = match bytes {
-            [WITHOUT_PROPERTIES | VERSION, length @ 1..0x80, rest @ ..] => {
+            [version, length @ 1..0x80, rest @ ..]
+                if is_current(*version) || *version == WITHOUT_PROPERTIES =>
+            {
                 rest.split_at_checked(usize::from(*length))
             }
             _ => None,
@@ -164,7 +241,7 @@ impl ValueReader {
             && let Some(properties) = rest.strip_prefix(&self.state[..])
             && let Ok(to) = str::from_utf8(to)
         {
-            let is_old = predates_properties(bytes);
+            let is_old = bytes[0] == WITHOUT_PROPERTIES;
             return Ok((to, value, if is_old { NO_PROPERTIES } else { properties }));
         }
         let (to, state, properties) = split(bytes)?;

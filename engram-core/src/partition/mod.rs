@@ -16,6 +16,7 @@
 //! | Folder | Subject |
 //! | --- | --- |
 //! | `records` | What is stored: formats, typed reads, digests, applied request ids and locks |
+//! | `migrate` | Converts the records of earlier releases |
 //! | `overlay` | Edge changes that the log does not have yet |
 //! | `indexes` | Labels and properties, keywords, the edges as arrays, and columns |
 //! | `reads` | One state as readers see it, and the queries on it |
@@ -24,7 +25,6 @@
 //! | `maintenance` | Purges, folding, scrubs, usage, and changes of model or codes |
 //! | `checkpoint` | The indexes in files |
 //! | `history` | The change feed, past states, branches and merges |
-//! | `migrate` | Converts the records of earlier releases |
 //! | `device_sync` | Versions and queues for devices |
 //! | `transaction` | The reads and the commit of a query |
 //! | `transfer` | A whole partition in or out: snapshots, backups and loads |

@@ -290,7 +290,7 @@ impl Partition {
         sources: Sources<'_>,
         (options, parents): (PartitionOptions, Parents<'_>),
     ) -> Result<Opened, OpenError> {
-        Self::convert(&storage, id)?;
+        Self::convert(&*storage, id)?;
         super::maintenance::switch::finish(&*storage, id)?;
         Self::sweep_unfinished_vectors(&*storage, id)?;
         let view = storage.view();

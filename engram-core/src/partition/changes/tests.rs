@@ -38,8 +38,8 @@ fn followers_get_every_change_or_no_answer() {
     };
     let [mut changed, read] = [(); 2].map(|()| {
         TouchedEdge::from(StoredEdge {
-            record: None,
             properties: Some(Properties::default()),
+            ..StoredEdge::default()
         })
     });
     changed.properties.set(None);

@@ -1,17 +1,25 @@
 //! A record that a command looked at: as it was, and as the command leaves it.
 
-use crate::edges::{EdgeRecord, Properties, StoredEdge};
+use crate::edges::{EdgeRecord, Inherited, Properties, StoredEdge};
 
 /// The two parts of an edge's record, each of which has its own share in the digest.
 #[derive(Debug)]
 pub struct TouchedEdge {
     pub record: Touched<EdgeRecord>,
     pub properties: Touched<Properties>,
+    inherited: Inherited,
 }
 
 impl From<StoredEdge> for TouchedEdge {
-    fn from(StoredEdge { record, properties }: StoredEdge) -> Self {
+    fn from(
+        StoredEdge {
+            record,
+            properties,
+            inherited,
+        }: StoredEdge,
+    ) -> Self {
         Self {
+            inherited,
             record: record.map_or_else(Touched::absent, |it| Touched::found(it, 0)),
             properties: properties.map_or_else(Touched::absent, |it| Touched::found(it, 0)),
         }
@@ -19,6 +27,14 @@ impl From<StoredEdge> for TouchedEdge {
 }
 
 impl TouchedEdge {
+    /// The parts that a branch has not written, also with this command.
+    pub fn inherited(&self) -> Inherited {
+        Inherited {
+            state: self.inherited.state && !self.record.is_changed(),
+            properties: self.inherited.properties && !self.properties.is_changed(),
+        }
+    }
+
     pub fn is_changed(&self) -> bool {
         self.record.is_changed() || self.properties.is_changed()
     }

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use super::past::Past;
 use super::tables;
+use crate::edges::Inherited;
 use crate::history::Fork;
 use crate::keys;
 use crate::keys::history::Table;
 use crate::limits::BRANCH_DEPTH_MAX;
 use crate::partition::records::history::Settings;
+use crate::partition::records::read;
 use crate::storage::{
     Batch, BatchOp, Durability, Family, Order, Reader, Reclaimed, Records, Storage, StorageError,
     StoredRange, Tables, WritePosition, overlaid,
@@ -84,11 +86,29 @@ struct Branch {
     base: Past,
 }
 
+impl Branch {
+    /// What readers see of a record that the branch has stored.
+    fn whole(
+        &self,
+        (table, name): (Table, &[u8]),
+        own: Vec<u8>,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        let inherited = Inherited::of(&own);
+        if table != Table::Edges || !inherited.is_any() {
+            return Ok((!own.is_empty()).then_some(own));
+        }
+        let parent = read::decode_stored_edge(self.base.named(table, name)?.as_deref())?;
+        let mut edge = read::decode_stored_edge(Some(&own))?;
+        edge.inherit(inherited, parent);
+        Ok(edge.encode())
+    }
+}
+
 impl Reader for Branch {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         if let Some((table, name)) = Table::of(self.partition, family, key) {
             return match self.store.get(family, key)? {
-                Some(value) => Ok((!value.is_empty()).then_some(value)),
+                Some(value) => self.whole((table, name), value),
                 None => self.base.named(table, name),
             };
         }
@@ -108,14 +128,14 @@ impl Reader for Branch {
             return keys.iter().map(|it| self.get(family, it)).collect();
         };
         let own = self.store.get_sorted(family, keys)?;
-        let missing = names.into_iter().zip(&own).filter(|it| it.1.is_none());
-        let missing = Vec::from_iter(missing.map(|it| it.0));
+        let missing = names.iter().zip(&own).filter(|it| it.1.is_none());
+        let missing = Vec::from_iter(missing.map(|it| *it.0));
         let mut inherited = self.base.all_named(family, &missing)?.into_iter();
-        let values = own.into_iter().map(|value| match value {
-            Some(value) => (!value.is_empty()).then_some(value),
-            None => inherited.next().flatten(),
+        let values = own.into_iter().zip(names).map(|(value, name)| match value {
+            Some(value) => self.whole(name, value),
+            None => Ok(inherited.next().flatten()),
         });
-        Ok(values.collect())
+        values.collect()
     }
 
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
@@ -123,7 +143,11 @@ impl Reader for Branch {
             return self.store.scan(family, start, end, order);
         };
         let names = tables::names(self.partition, table, start, end);
-        let own = tables::stored(&*self.store, self.partition, table, names);
+        let own = tables::stored(&*self.store, self.partition, table, names).map(move |named| {
+            let (name, value) = named?;
+            let value = value.map(|it| self.whole((table, &name), it)).transpose()?;
+            Ok((name, value.flatten()))
+        });
         let layer = overlaid(own, self.base.layer(table, names), order);
         tables::records(Box::new(layer), self.partition, table, order)
     }
@@ -199,6 +223,13 @@ impl Storage for LayeredStorage {
         own.reserve(batch.ops().len());
         for op in batch.into_ops() {
             match op {
+                BatchOp::Put { family, key, value }
+                    if matches!(Table::of(partition, family, &key), Some((Table::Edges, _)))
+                        && Inherited::of(&value).is_any() =>
+                {
+                    let edge = read::decode_stored_edge(Some(&value))?.own();
+                    own.put(family, key, edge.encode().unwrap_or_default());
+                }
                 BatchOp::Put { family, key, value } => own.put(family, key, value),
                 BatchOp::Delete { family, key } if Table::of(partition, family, &key).is_some() => {
                     own.put(family, key, Vec::new());

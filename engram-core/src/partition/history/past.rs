@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::loaded::{BEFORE_LOAD, is_before_load};
 use super::tables::{self, Layer, Named, Names};
-use crate::edges::{EdgeRecord, EdgeState, Properties, StoredEdge};
+use crate::edges::{EdgeRecord, EdgeState, StoredEdge};
 use crate::keys::history::Table;
 use crate::keys::{self, KeyRange};
 use crate::partition::records::history::{EdgeUndo, MemoryUndo};
@@ -49,13 +49,14 @@ impl Past {
                 (MemoryRecord::decode(&value)?.memory.version <= self.at).then_some(value)
             }
             Table::Edges => {
-                let StoredEdge { record, properties } = read::decode_stored_edge(Some(&value))?;
+                let StoredEdge {
+                    record, properties, ..
+                } = read::decode_stored_edge(Some(&value))?;
                 let record = record.and_then(|EdgeRecord { to, state }| {
                     let state = EdgeState::inherited(&state.value().sums()?);
                     Some(EdgeRecord { to, state })
                 });
-                let properties = properties.map(Properties::into_inherited);
-                StoredEdge { record, properties }.encode()
+                StoredEdge::past(record, properties).encode()
             }
             Table::ReverseEdges => Some(value),
         })
@@ -69,7 +70,7 @@ impl Past {
                 None => None,
             },
             Table::Edges => (decode::<EdgeUndo>(undo)?.before)
-                .and_then(|it| StoredEdge::inherited(it.to, &it.evidence, it.properties).encode()),
+                .and_then(|it| StoredEdge::of_sums(it.to, &it.evidence, it.properties).encode()),
             // Readers look at the edge itself, so a reverse key too many does no harm.
             Table::ReverseEdges => Some(keys::encode(&())),
         })

@@ -259,7 +259,9 @@ pub fn edge_image(
     partition: PartitionId,
     key: &EdgeKey,
 ) -> Result<Option<EdgeImage>, StorageError> {
-    let StoredEdge { record, properties } = stored_edge(reader, partition, key)?;
+    let StoredEdge {
+        record, properties, ..
+    } = stored_edge(reader, partition, key)?;
     let Some((evidence, to)) = record.and_then(|it| Some((it.state.value().sums()?, it.to))) else {
         return Ok(None);
     };

@@ -27,7 +27,7 @@ impl Partition {
         batch: &mut Batch,
     ) -> Result<(), StorageError> {
         let settings = self.adjust_settings(forked_from)?.settings;
-        join_properties(&self.store, self.id)?;
+        join_properties(&*self.store, self.id)?;
         let mut view = self.view();
         view.reader = match settings.fork {
             Some(_) => LayeredStorage::branch(&self.store, self.id, &settings)?.view(),

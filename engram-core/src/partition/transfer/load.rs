@@ -191,7 +191,7 @@ impl Partition {
         }
         self.storage.write(before, Durability::Sync)?;
         self.storage.tables().ingest(&load.tables)?;
-        join_properties(&self.store, self.id)
+        join_properties(&*self.store, self.id)
     }
 
     /// Indexes the records of a load that is not published yet. Searches skip vectors that are newer than their view.

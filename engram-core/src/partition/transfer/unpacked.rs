@@ -63,7 +63,7 @@ impl UnpackedRecords {
     }
 
     pub fn add_edge(&mut self, key: &EdgeKey, to: MemoryId, sums: &EvidenceSums, values: Values) {
-        let record = StoredEdge::inherited(to, sums, values).encode();
+        let record = StoredEdge::of_sums(to, sums, values).encode();
         (self.edges).push(&keys::edge(PARTITION, key), &record.unwrap_or_default());
         (self.edges).push(&keys::reverse_edge(PARTITION, key), &keys::encode(&()));
         self.edge_count += 1;

@@ -90,7 +90,7 @@ impl Step<'_> {
         key: &EdgeKey,
         edge: &'r TouchedEdge,
     ) -> ChangedEdge<ImageRef<'r>> {
-        let TouchedEdge { record, properties } = edge;
+        let (record, properties) = (&edge.record, &edge.properties);
         let has_lost = (record.before().zip(record.now()))
             .is_some_and(|(stored, now)| now.state.has_lost_any_of(&stored.state));
         ChangedEdge {

@@ -183,6 +183,15 @@ impl Step<'_> {
         let context = self.possible(&forget.context);
         // What waits is kept once, for the memory, not on every edge.
         self.remove_logged(self.out_edges(from)?, &context, evidence)?;
+        if forget.purge && Rule::PurgedProperties.holds_in(self.release) {
+            let range = keys::out_edges(self.partition, from);
+            for key in read::edges_with_properties(self.reader, &range) {
+                let edge = self.touch_edge(&key?)?;
+                if edge.record.now().is_none_or(|it| !has_evidence(&it.state)) {
+                    edge.properties.set(None);
+                }
+            }
+        }
         if covers_context(&self.log, &context) {
             return Ok(());
         }
@@ -412,7 +421,7 @@ impl Step<'_> {
             let (touched, properties) = (&edge.record, &edge.properties);
             let now = touched.now().filter(|record| !record.state.is_empty());
             let forward = keys::edge(self.partition, key);
-            match edges::encode_record(now, properties.now()) {
+            match edges::encode_record(now, properties.now(), edge.inherited()) {
                 Some(mut value) => {
                     // A large batch would take fresh pages for the unused room.
                     value.shrink_to_fit();

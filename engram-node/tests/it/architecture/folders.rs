@@ -42,7 +42,7 @@ const LAYERS: &[(&str, &str)] = &[
 const ROOMS: &[(&str, &str, &str)] = &[(
     "engram-core",
     "partition",
-    "records overlay indexes+reads changes writes maintenance checkpoint history migrate device_sync transaction open \
+    "records migrate overlay indexes+reads changes writes maintenance checkpoint history device_sync transaction open \
          transfer split evaluate apply shared",
 )];
 

@@ -174,7 +174,7 @@ impl Conversion {
 
     fn convert_partitions(&self) -> Result<(), MigrationError> {
         for id in Partition::list(&*self.storage)? {
-            match Partition::convert(&self.storage, id) {
+            match Partition::convert(&*self.storage, id) {
                 // Opening it reports the damage, and its group then replaces the replica.
                 Ok(()) | Err(StorageError::Corrupt { .. }) => {}
                 Err(error) => return Err(error.into()),

@@ -6,8 +6,8 @@ use super::super::support::{
     P, associate, config, dissociate, id, out_edge, relation, remember, write,
 };
 use super::family::Family;
-use crate::command::{Load, LoadId, Op, OpOutcome, PartitionCommand, PutEdge};
-use crate::edges::{self, EdgeRecord, Properties, StoredEdge};
+use crate::command::{Expected, Forget, Load, LoadId, Op, OpOutcome, PartitionCommand, PutEdge};
+use crate::edges::{Properties, StoredEdge};
 use crate::keys;
 use crate::partition::records::{StateRecord, digest, read};
 use crate::partition::{Direction, Parents, Partition, PartitionOptions, PartitionSnapshot};
@@ -147,17 +147,20 @@ fn old_store(family: &Family) -> MemoryStorage {
             let (key, value) = record.unwrap();
             let edge = keys::parse_edge(&key).unwrap();
             let stored = read::decode_stored_edge((!value.is_empty()).then_some(&value)).unwrap();
-            let own = |it: &EdgeRecord| edges::digest(&edge, &it.state) != 0;
             match stored.record {
-                Some(record) if own(&record) => batch.put(EDGES, key, keys::encode(&record)),
-                None if value.is_empty() => {}
-                _ => batch.delete(EDGES, key),
+                Some(record) => batch.put(EDGES, key, keys::encode(&record)),
+                None if open.fork().is_some() && !stored.inherited.state => {
+                    batch.put(EDGES, key, [])
+                }
+                None => batch.delete(EDGES, key),
             }
             let key = keys::edge_properties(partition, &edge);
             match stored.properties {
-                Some(it) if !it.is_inherited() => batch.put(EDGES, key, keys::encode(&it)),
-                None if open.fork().is_some() => batch.put(EDGES, key, Vec::new()),
-                _ => {}
+                Some(properties) => batch.put(EDGES, key, keys::encode(&properties)),
+                None if open.fork().is_some() && !stored.inherited.properties => {
+                    batch.put(EDGES, key, [])
+                }
+                None => {}
             }
         }
     }
@@ -197,13 +200,52 @@ fn properties_that_outlast_their_evidence_are_no_edge() {
 }
 
 #[test]
+fn a_purge_in_the_parent_has_one_effect_wherever_the_conversion_falls() {
+    let purge = |family: &mut Family, partition| {
+        let forget = Forget {
+            id: id("a"),
+            expected: Expected::Anything,
+            context: family.get(partition).context(),
+            purge: true,
+        };
+        family.write(partition, vec![Op::Forget(forget)]);
+        family.reopen();
+    };
+    let order = Vec::from_iter(family().partitions.into_keys());
+    let mut ends = Vec::new();
+    for converted_at in 0..=order.len() {
+        let mut family = family();
+        let mut states = Vec::new();
+        for (step, partition) in order.iter().enumerate() {
+            if step == converted_at {
+                family.storage = Arc::new(old_store(&family));
+                family.reopen();
+            }
+            purge(&mut family, *partition);
+            family.assert_scrubs();
+            let state = |it: &Arc<Partition>| (edges_of(it), it.view().digests());
+            states.extend(family.partitions.values().map(state));
+            if step == 0 {
+                let observed = family.get(order[1]).view().properties_of(&edge("observed"));
+                assert_eq!(observed.unwrap(), Values::new(), "the branch has no copy");
+            }
+        }
+        let records = family
+            .storage
+            .scan(EDGES, &[], &[u8::MAX], Order::Ascending);
+        for (_, value) in records.map(Result::unwrap) {
+            assert!(!value.windows(4).any(|it| it == b"note"), "{value:?}");
+        }
+        ends.push(states);
+    }
+    assert!(ends.iter().all(|it| *it == ends[0]));
+}
+
+#[test]
 fn a_conversion_gives_the_same_records_wherever_it_is_interrupted() {
     let (expected, mut family) = (family(), family());
-    let (old, last) = (
-        old_store(&family),
-        *family.partitions.keys().last().unwrap(),
-    );
-    Partition::convert(&(Arc::new(old.clone()) as Arc<dyn Storage>), last).unwrap();
+    let old = old_store(&family);
+    (family.partitions.keys()).for_each(|id| Partition::convert(&old, *id).unwrap());
     assert!(old.unsynced_batches() > 6);
     for kept in 0..=old.unsynced_batches() {
         family.storage = Arc::new(old.crash(kept));
