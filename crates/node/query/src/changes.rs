@@ -74,6 +74,12 @@ impl Draft {
             .chain(self.revised.iter().map(Cow::Borrowed))
     }
 
+    /// Takes memory for the edges, and for operations of so many bytes.
+    fn cover(&self, store: &EngineStore, op_bytes: usize) -> Result<(), Error> {
+        let held = op_bytes + self.edge_bytes + size_of_val(&self.edges[..]);
+        (store.link).cover(&self.memory, held.saturating_sub(UNCHARGED_BYTES))
+    }
+
     /// May block.
     fn measure(&mut self, store: &EngineStore) {
         let (base, has_embedder) = (store.link.base(), self.space.embedder().is_some());
@@ -136,6 +142,12 @@ pub fn draft(store: &EngineStore, changes: &mut Changes) -> Result<Option<Draft>
         return Ok(None);
     }
     draft.measure(store);
+    if draft.embeds && draft.space.embedder().is_some() {
+        // The embedder gets all texts in one call, because only a call that fails keeps the vectors that were paid for.
+        let bytes = draft.ops.decoded_memory_bytes() + builder.revised_bytes;
+        draft.cover(store, bytes)?;
+        draft.ops = std::mem::take(&mut draft.ops).into_vec().into();
+    }
     draft.validation = validation(store, &draft)?;
     Ok(Some(draft))
 }
@@ -251,11 +263,11 @@ impl Builder<'_> {
     }
 
     fn count(&mut self, bytes: usize) -> Result<(), Error> {
-        let draft = &mut self.draft;
-        draft.bytes += bytes;
-        let held = draft.ops.memory_bytes() + draft.edge_bytes + size_of_val(&draft.edges[..]);
-        let charged = (held + self.revised_bytes).saturating_sub(UNCHARGED_BYTES);
-        self.store.link.cover(&draft.memory, charged)
+        self.draft.bytes += bytes;
+        (self.draft).cover(
+            self.store,
+            self.draft.ops.memory_bytes() + self.revised_bytes,
+        )
     }
 
     fn push(&mut self, op: Op) -> Result<(), Error> {

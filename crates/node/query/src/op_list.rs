@@ -78,6 +78,11 @@ impl OpList {
             + self.encoded_bytes
     }
 
+    /// What [`Self::into_vec`] would take.
+    pub fn decoded_memory_bytes(&self) -> usize {
+        self.memory_bytes() + self.encoded.len() * DECODED_BYTES
+    }
+
     pub fn push(&mut self, op: Indexed) {
         self.is_encoding |= self.decoded.len() >= ENTRY_RECORDS_MAX.get()
             || self.decoded_bytes >= COMMAND_BYTES_MAX;
