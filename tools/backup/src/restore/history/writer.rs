@@ -193,6 +193,8 @@ async fn remove(line: &SpaceClient, delta: &Delta) -> Result<(), BackupError> {
 /// Only statements change a schema. Its record goes with the last definition.
 async fn drop_schema(line: &SpaceClient, scope: Option<&str>) -> Result<(), engram_client::Error> {
     let space = scope.map_or_else(|| line.clone(), |scope| line.scope(scope));
+    // Each statement rewrites the schema, so this one drops all but a few kinds of index.
+    space.query("CALL apoc.schema.assert({}, {})").await?;
     for (all, one) in [("CONSTRAINTS", "CONSTRAINT"), ("INDEXES", "INDEX")] {
         let listed = space
             .query(format!("SHOW {all} YIELD name").as_str())
