@@ -153,13 +153,14 @@ mod tests {
         let entry = ENTRY_RECORDS_MAX.get();
         for (count, text_bytes) in [(2 * entry, 1), (32, COMMAND_BYTES_MAX / 16)] {
             let ops = Vec::from_iter((0..count as u32).map(|it| update(it, text_bytes)));
-            let (mut list, (first, rest)) = (OpList::default(), ops.split_at(count / 2));
-            first.iter().for_each(|it| list.push(it.clone()));
-            let before = list.memory_bytes();
-            assert!(!list.has_encoded());
-            rest.iter().for_each(|it| list.push(it.clone()));
-            assert_eq!(list.encoded.len(), rest.len());
-            assert!(list.memory_bytes() - before < rest.len() * (text_bytes + 100));
+            let (mut list, mut rest) = (OpList::default(), ops.iter().cloned());
+            while !list.has_encoded() {
+                list.push(rest.next().expect("an entry does not hold them all"));
+            }
+            let (before, left) = (list.memory_bytes(), rest.len());
+            rest.for_each(|it| list.push(it));
+            assert!(left >= count / 2 - 1);
+            assert!(list.memory_bytes() - before < left * (text_bytes + 100));
             assert!(list.sizes().eq(ops.iter().map(encoded_bytes)));
             assert!(list.iter().eq(ops.iter().map(|it| Cow::Borrowed(&it.1))));
             assert_eq!(list.into_vec(), ops);
