@@ -134,13 +134,13 @@ impl Data {
             .into_iter()
             .chain(changes.changed_nodes)
         {
-            self.write_node(change)?;
+            self.write_node(&change)?;
         }
         self.add_relationships(&changes.created_relationships)?;
         let created = changes.created_relationships.into_iter();
         created
             .chain(changes.changed_relationships)
-            .try_for_each(|it| self.write_relationship(it))
+            .try_for_each(|it| self.write_relationship(&it))
     }
 
     fn handle(&self, element_id: &str) -> Result<NodeId> {
@@ -179,10 +179,10 @@ impl Data {
         std::mem::take(&mut record.properties)
     }
 
-    fn write_node(&mut self, change: NodeChange) -> Result<()> {
+    fn write_node(&mut self, change: &NodeChange) -> Result<()> {
         let node = self.handle(&change.identity.element_id)?;
         let old = self.clear_node(node);
-        let properties = self.merge(old, change.properties, &NODE_FIELDS);
+        let properties = self.merge(old, &change.properties, &NODE_FIELDS);
         let labels: Vec<Token> = change.labels.iter().map(|it| self.token(it)).collect();
         for &label in &labels {
             self.by_label.entry(label).or_default().insert(node);
@@ -196,7 +196,7 @@ impl Data {
     }
 
     /// The new properties, and the old fields that were not written.
-    fn merge(&mut self, mut kept: Properties, new: Map, fields: &[&str]) -> Properties {
+    fn merge(&mut self, mut kept: Properties, new: &Map, fields: &[&str]) -> Properties {
         kept.retain(|(key, _)| {
             let name = &*self.names[key.0 as usize];
             fields.contains(&name) && !new.contains_key(name)
@@ -206,14 +206,14 @@ impl Data {
         kept
     }
 
-    fn write_relationship(&mut self, change: RelationshipChange) -> Result<()> {
+    fn write_relationship(&mut self, change: &RelationshipChange) -> Result<()> {
         let handle = self
             .relationship_handles
             .get(&change.key.identity.element_id);
         let at = handle.ok_or_else(missing)?.0 as usize;
         let old = std::mem::take(&mut self.relationships[at].properties);
         self.relationships[at].properties =
-            self.merge(old, change.properties, &RELATIONSHIP_FIELDS);
+            self.merge(old, &change.properties, &RELATIONSHIP_FIELDS);
         Ok(())
     }
 
