@@ -95,7 +95,7 @@ def test_a_directory_that_cannot_be_opened_says_why(tmp_path):
     with pytest.raises(eg.InvalidError, match="NOT_A_DATABASE"):
         eg.connect(tmp_path)
     for binary in (tmp_path / "no-such-binary", "false"):
-        with pytest.raises(eg.EngramError, match=r"NO_BINARY.*engram-graph\[local\]"):
+        with pytest.raises(eg.EngramError, match=r"NO_BINARY.*engram-graph-server"):
             eg.connect(tmp_path / "new", binary=binary)
     assert [path.name for path in tmp_path.iterdir()] == ["notes.txt"]
 

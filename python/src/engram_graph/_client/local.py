@@ -30,7 +30,10 @@ SOCKET_FILE = "engram.sock"
 ADDRESS_BYTES_MAX = 103
 _MARK_FILES = {"log-marks", "log-marks.staging"}
 _POLL_SECONDS = 0.002
-_INSTALL = 'pip install "engram-graph[local]", or set ENGRAM_BINARY to the engram binary'
+_INSTALL = (
+    "install the wheel engram-graph-server that `make dist` builds in a checkout, "
+    "put engram on the path, or set ENGRAM_BINARY to it"
+)
 _ERROR_CLASSES: dict[str, type[EngramError]] = {
     "NO_DATABASE": errors.NotFoundError,
     "NOT_A_DATABASE": errors.InvalidError,
