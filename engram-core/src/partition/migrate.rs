@@ -71,6 +71,11 @@ pub(super) fn join_properties(store: &dyn Storage, id: PartitionId) -> Result<()
             let properties = (!properties.is_empty()).then(|| keys::decode(properties));
             edge.properties =
                 (properties.transpose()).map_err(|error| error.at("the properties of an edge"))?;
+            if edge.record.is_none() && !edge.inherited.state && edge.properties.is_some() {
+                let edge = keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?;
+                let reverse = keys::reverse_edge(id, &edge);
+                batch.put(Family::Edges, reverse, keys::encode(&()));
+            }
             batch.put(Family::Edges, key, edge.encode().unwrap_or_default());
         }
         store.write(std::mem::take(&mut batch), Durability::Buffered)?;

@@ -14,12 +14,13 @@ use crate::command::{
 };
 use crate::edges::{SOURCE, check_properties};
 use crate::limits::EDGES_PER_DETACH_MAX;
+use crate::migrate::Rule;
 use crate::partition::Partition;
 use crate::partition::overlay::delta_bytes;
 use crate::partition::records::read;
 use crate::storage::StorageError;
 use crate::transaction::EdgeEdit;
-use crate::types::{EdgeKey, MemoryHash, Value, Values};
+use crate::types::{EdgeKey, Value, Values};
 
 /// Estimated size at which the deltas for one write are cut into another log entry.
 const ADOPTION_BYTES: usize = 128 << 10;
@@ -90,10 +91,12 @@ impl Step<'_> {
     }
 
     pub fn detach(&mut self, detach: &Detach) -> Result<OpOutcome, StorageError> {
-        let mut found = self.live_in_edges(&detach.targets, EDGES_PER_DETACH_MAX + 1)?;
+        let mut found = self.detached_edges(detach, EDGES_PER_DETACH_MAX + 1)?;
         let mut complete = found.len() <= EDGES_PER_DETACH_MAX;
         found.truncate(EDGES_PER_DETACH_MAX);
+        let mut removed = 0;
         for key in &found {
+            removed += u64::from(self.is_live(key)?);
             self.clear_edge(key)?;
         }
         if detach.purge {
@@ -105,7 +108,6 @@ impl Step<'_> {
                 self.purge();
             }
         }
-        let removed = found.len() as u64;
         Ok(OpOutcome::Detached { removed, complete })
     }
 
@@ -122,10 +124,10 @@ impl Step<'_> {
         Ok(restored.map(|fresh| OpOutcome::Restored { fresh }))
     }
 
-    /// Up to `limit` distinct edges with evidence that point to the targets.
-    fn live_in_edges(
+    /// Up to `limit` distinct edges that point to the targets and have evidence or, for a purge, properties.
+    fn detached_edges(
         &mut self,
-        targets: &BTreeSet<MemoryHash>,
+        Detach { targets, purge, .. }: &Detach,
         limit: usize,
     ) -> Result<Vec<EdgeKey>, StorageError> {
         let (reader, partition) = (self.reader, self.partition);
@@ -138,10 +140,13 @@ impl Step<'_> {
         let stored = targets
             .iter()
             .flat_map(|target| read::in_edges(reader, partition, *target));
+        let takes_properties = *purge && Rule::PurgedProperties.holds_in(self.release);
         let mut found = BTreeSet::new();
         for key in touched.into_iter().chain(stored) {
             let key = key?;
-            if self.is_live(&key)? && found.insert(key) && found.len() == limit {
+            let is_detached = self.is_live(&key)?
+                || takes_properties && self.touch_properties(&key)?.now().is_some();
+            if is_detached && found.insert(key) && found.len() == limit {
                 break;
             }
         }

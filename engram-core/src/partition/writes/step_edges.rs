@@ -437,15 +437,13 @@ impl Step<'_> {
                     .map(|it| digest::of_properties(self.partition, key, it));
                 replace(&mut self.state.edge_digest, before, after);
             }
+            // Properties without evidence keep the reverse key, by which a purge of the target finds them.
+            let exists = now.is_some() || properties.now().is_some();
+            if self.changes_reverse_key(edge, [now.is_some(), exists]) {
+                reversed.push((key, exists));
+            }
             if !touched.is_changed() {
                 continue;
-            }
-            // A branch inherits the reverse key, which a purge in its parent erases while a removal waits here.
-            let is_revived = Rule::RevivedReverseKeys.holds_in(self.release)
-                && self.history.settings.fork.is_some()
-                && touched.before().is_some_and(|it| !has_evidence(&it.state));
-            if touched.existed() != now.is_some() || is_revived {
-                reversed.push((key, now.is_some()));
             }
             let records = [touched.before(), now];
             let [before, after] =
@@ -467,6 +465,19 @@ impl Step<'_> {
                 false => self.batch.delete(Family::Edges, key),
             }
         }
+    }
+
+    /// A branch stores the reverse key of every edge that it writes, because a purge in its parent erases an inherited one.
+    /// Old entries write it only where their release did, since they must find the same edges on every replica.
+    fn changes_reverse_key(&self, edge: &TouchedEdge, [has_state, exists]: [bool; 2]) -> bool {
+        let record = &edge.record;
+        if self.history.settings.fork.is_none() {
+            return exists != (record.existed() || edge.properties.existed());
+        }
+        let is_revived = Rule::RevivedReverseKeys.holds_in(self.release)
+            && record.before().is_some_and(|it| !has_evidence(&it.state));
+        Rule::PurgedProperties.holds_in(self.release)
+            || record.is_changed() && (record.existed() != has_state || is_revived)
     }
 
     pub(crate) fn write_removals(&mut self) {

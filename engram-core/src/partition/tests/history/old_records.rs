@@ -6,7 +6,9 @@ use super::super::support::{
     P, associate, config, dissociate, id, out_edge, relation, remember, write,
 };
 use super::family::Family;
-use crate::command::{Expected, Forget, Load, LoadId, Op, OpOutcome, PartitionCommand, PutEdge};
+use crate::command::{
+    Detach, Expected, Forget, Load, LoadId, Op, OpOutcome, PartitionCommand, PutEdge,
+};
 use crate::edges::{Properties, StoredEdge};
 use crate::keys;
 use crate::partition::records::{StateRecord, digest, read};
@@ -152,7 +154,10 @@ fn old_store(family: &Family) -> MemoryStorage {
                 None if open.fork().is_some() && !stored.inherited.state => {
                     batch.put(EDGES, key, [])
                 }
-                None => batch.delete(EDGES, key),
+                None => {
+                    batch.delete(EDGES, key);
+                    batch.delete(EDGES, keys::reverse_edge(partition, &edge));
+                }
             }
             let key = keys::edge_properties(partition, &edge);
             match stored.properties {
@@ -197,6 +202,54 @@ fn properties_that_outlast_their_evidence_are_no_edge() {
         (TARGETS.len() - 1, false)
     );
     family.assert_scrubs();
+}
+
+/// Returns how many edges with evidence it has removed.
+fn purge_target(family: &mut Family, partition: PartitionId, to: &str) -> u64 {
+    family.clock += 1;
+    let detach = Op::Detach(Detach {
+        slot: id("a").hash_slot(),
+        targets: [edge(to).to].into(),
+        purge: true,
+    });
+    let outcomes = family.apply(partition, &write(family.clock, vec![detach]));
+    family.reopen();
+    family.assert_scrubs();
+    match outcomes[..] {
+        [OpOutcome::Detached { removed, .. }] => removed,
+        _ => panic!("{outcomes:?}"),
+    }
+}
+
+fn is_stored(family: &Family, text: &str) -> bool {
+    let mut records = (family.storage).scan(EDGES, &[], &[u8::MAX], Order::Ascending);
+    records.any(|it| String::from_utf8_lossy(&it.unwrap().1).contains(text))
+}
+
+#[test]
+fn a_purge_of_the_target_erases_properties_that_have_outlasted_their_evidence() {
+    for is_converted in [false, true] {
+        let mut family = family();
+        if is_converted {
+            family.storage = Arc::new(old_store(&family));
+            family.reopen();
+        }
+        assert!(is_stored(&family, "synced"));
+        for partition in Vec::from_iter(family.partitions.keys().rev().copied()) {
+            assert_eq!(purge_target(&mut family, partition, "orphan"), 0);
+        }
+        assert!(!is_stored(&family, "synced"));
+    }
+}
+
+#[test]
+fn a_purge_of_the_target_finds_what_a_branch_wrote_also_after_a_purge_in_its_parent() {
+    let mut family = family();
+    assert!(is_stored(&family, "on the branch"));
+    for partition in Vec::from_iter(family.partitions.keys().copied()) {
+        purge_target(&mut family, partition, "set");
+    }
+    assert!(!is_stored(&family, "on the branch"));
 }
 
 #[test]
