@@ -148,3 +148,33 @@ async fn a_pause_does_not_count_against_the_time_of_a_batch() {
     assert_eq!(provider.billed().len(), 3);
     local.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transaction_of_several_log_entries_pays_once_after_a_late_refusal() {
+    const NODES: usize = 200;
+    let project = Project::new();
+    let provider = Provider::start_with(&project, SMALL_BATCHES);
+    let local = engram_node::open(project.at("memory")).await.unwrap();
+    let request = v1::CreateSpaceRequest {
+        name: "s".into(),
+        embedder: "mock".into(),
+        ..Default::default()
+    };
+    local.create_space(request).await.unwrap();
+    let space = local.with_deadline(crate::rig::LIMIT).space("s");
+    let create = "UNWIND range(1, $nodes) AS n CREATE ({_content: 'text ' + n, filling: $filling})";
+    let create = engram_client::Query::new(create).parameter("nodes", NODES as u64);
+    let create = create.parameter("filling", "x".repeat(60_000));
+    provider.limit(Some(Limit {
+        texts: NODES - 20,
+        lasts: Duration::from_secs(6),
+        retry_after: Some("6"),
+    }));
+    if let Err(refused) = Box::pin(space.query(create.clone())).await {
+        assert_eq!(refused.code, "EMBEDDER_BUSY");
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        Box::pin(space.query(create)).await.unwrap();
+    }
+    assert!(provider.has_refused());
+    assert_eq!(provider.billed().len(), NODES);
+}
