@@ -12,7 +12,6 @@
 
 mod properties;
 mod record;
-mod sorted_map;
 mod state;
 mod value;
 

@@ -1,15 +1,13 @@
 //! The properties of an edge (ADR 0022).
 //!
 //! Only the log writes them, always together with a contribution, so log order decides each key. A
-//! removal deletes the keys whose write it has seen, as it deletes that write's contribution:
-//! properties never outlive the evidence of their edge.
+//! removal deletes the keys whose write it has seen, as it deletes that write's contribution.
 
 use serde::{Deserialize, Serialize};
 
 use super::SOURCE;
-use super::sorted_map::SortedMap;
 use crate::migrate::Rule;
-use crate::types::{EdgeContext, Release, Sequence, Value, Values};
+use crate::types::{EdgeContext, Release, Sequence, SortedMap, Value, Values};
 
 /// Each value with the sequence of the command that wrote it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::sorted_map::SortedMap;
 use crate::command::{EdgeChange, EvidenceSums, OverlayDelta};
 use crate::planted;
-use crate::types::{Dot, EdgeContext, Hlc, PartitionId, RequestId, Sequence, Unit};
+use crate::types::{Dot, EdgeContext, Hlc, PartitionId, RequestId, Sequence, SortedMap, Unit};
 
 /// One observation of an edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,7 +168,7 @@ impl EdgeState {
         }
         let conflict = self.retry_meets_base(dot, &contribution);
         if planted!("edges-averaged")
-            && let Some(newest) = self.contributions.last_mut()
+            && let Some(newest) = self.contributions.values_mut().next_back()
         {
             newest.absorb(&contribution);
         } else {

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::EdgeValue;
-use super::sorted_map::SortedMap;
 use super::state::{Base, Contribution, EdgeState, contribution_of};
 use crate::command::{EdgeChange, EvidenceSums, OverlayDelta};
-use crate::types::{Dot, EdgeContext};
+use crate::types::{Dot, EdgeContext, SortedMap};
 
 impl EdgeState {
     /// What the log alone makes visible.

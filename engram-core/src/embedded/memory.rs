@@ -1,10 +1,10 @@
 //! A memory on its way in, built step by step.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::command::{Expected, OutEdge};
 use crate::types::{
-    MemoryError, MemoryId, MemoryIdError, OutOfUnit, PropertyValue, Relation, Unit,
+    MemoryError, MemoryId, MemoryIdError, OutOfUnit, PropertyValue, Relation, SimpleValues, Unit,
 };
 
 /// A memory to be stored.
@@ -15,7 +15,7 @@ pub struct NewMemory {
     pub(super) embedding: Option<Vec<f32>>,
     pub(super) embedding_model: String,
     pub(super) labels: BTreeSet<String>,
-    pub(super) properties: BTreeMap<String, PropertyValue>,
+    pub(super) properties: SimpleValues,
     pub(super) confidence: Unit,
     pub(super) edges: Vec<OutEdge>,
     pub(super) expected: Expected,
@@ -52,7 +52,7 @@ impl NewMemory {
             embedding: None,
             embedding_model: String::new(),
             labels: BTreeSet::new(),
-            properties: BTreeMap::new(),
+            properties: SimpleValues::new(),
             confidence: Unit::ONE,
             edges: Vec::new(),
             expected: Expected::Anything,

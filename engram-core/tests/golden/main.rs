@@ -5,7 +5,7 @@
 //! way to read this one. `ENGRAM_WRITE_GOLDEN=FILE cargo test -p engram-core --test golden` writes
 //! such a file from the history below, for the next release to keep beside this one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ fn remember(n: u32) -> Op {
         embedding: (n % 5 != 4).then_some(embedding),
         embedding_model: String::new(),
         labels: BTreeSet::from(["odd".to_owned()]),
-        properties: BTreeMap::from([
+        properties: engram_core::types::SimpleValues::from([
             ("n".to_owned(), PropertyValue::Number(f64::from(n))),
             ("t".to_owned(), PropertyValue::List(vec!["x".into()])),
         ]),

@@ -1,6 +1,6 @@
 //! What the integration tests share: a seeded source of numbers, and commands made from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use engram_core::command::{
     Associate, Expected, Forget, Op, OutEdge, PartitionCommand, Remember, Write,
@@ -69,7 +69,7 @@ pub fn remember(n: usize, embedding: Option<Embedding>, edges: Vec<OutEdge>) -> 
         embedding,
         embedding_model: String::new(),
         labels: BTreeSet::from([["odd", "even"][(n + 1) % 2].to_owned()]),
-        properties: BTreeMap::from([("kind".to_owned(), kind)]),
+        properties: engram_core::types::SimpleValues::from([("kind".to_owned(), kind)]),
         confidence: Unit::ONE,
         edges,
         expected: Expected::Anything,

@@ -6,7 +6,6 @@
 //! that applied different parts of it would drift apart.
 
 mod command;
-mod commit;
 mod config;
 mod edges;
 mod field;

@@ -1,6 +1,6 @@
 //! What clients do: changes through the log, at one replica alone, and by both roads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use engram_cluster::overlay::Event;
 use engram_core::command::{
@@ -41,7 +41,7 @@ fn remember(id: MemoryId) -> Op {
         embedding: None,
         embedding_model: String::new(),
         labels: BTreeSet::new(),
-        properties: BTreeMap::new(),
+        properties: Default::default(),
         confidence: Unit::ONE,
         edges: Vec::new(),
         expected: Expected::Anything,

@@ -1,6 +1,6 @@
 //! Random commands for one partition, from a seeded generator.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use engram_core::command::{
     Associate, Dissociate, Expected, Forget, InternalCommand, Op, OutEdge, PartitionCommand,
@@ -55,8 +55,8 @@ fn remember(rng: &mut StdRng) -> Remember {
         embedding: embedding(rng),
         embedding_model: String::new(),
         labels: BTreeSet::from([["a", "b"][rng.random_range(0..2)].to_owned()]),
-        properties: BTreeMap::new(),
-        values: BTreeMap::new(),
+        properties: Default::default(),
+        values: Default::default(),
         expires_at_millis: None,
         confidence: unit(rng),
         edges: (0..edges).map(|_| out_edge(rng)).collect(),

@@ -4,7 +4,7 @@
 //! A command is proposed by the group's leader and applied by every replica. Everything that
 //! applying needs is in it: no replica looks at a clock or draws a random number.
 //!
-//! A prepared transaction stores its [`Write`] as a record, so the order of the operations and of their fields is a format.
+//! A [`Write`] is stored as a record, so the order of the operations and of their fields is a format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,7 +16,7 @@ pub use crate::edges::EvidenceSums;
 use crate::history::{Fork, HistoryCommand, HistoryOutcome};
 use crate::model::{
     ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, IndexCodes, MarkId, MemoryHash,
-    MemoryId, OverlayDot, PropertyValue, Relation, RequestId, Sequence, SlotRange, SpaceConfig,
+    MemoryId, OverlayDot, Relation, RequestId, Sequence, SimpleValues, SlotRange, SpaceConfig,
     Unit, Values, values_bytes,
 };
 use crate::split::{SplitCommand, SplitOutcome};
@@ -499,7 +499,7 @@ pub struct Remember {
     pub embedding: Option<Embedding>,
     pub embedding_model: String,
     pub labels: BTreeSet<String>,
-    pub properties: BTreeMap<String, PropertyValue>,
+    pub properties: SimpleValues,
     pub confidence: Unit,
     pub edges: Vec<OutEdge>,
     pub expected: Expected,

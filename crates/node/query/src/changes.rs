@@ -431,6 +431,7 @@ impl Builder<'_> {
         {
             return self.update_record(update, &node.properties);
         }
+        let mut set = Vec::new();
         for (key, after) in &node.properties {
             let name = String::from(&*store.name(*key)?);
             if name == PROPERTY || NODE_FIELDS.contains(&&*name) {
@@ -445,9 +446,10 @@ impl Builder<'_> {
             }
             let after = to_stored(after)?;
             if !to_stored(&before).is_ok_and(|it| it.is_identical(&after)) {
-                update.set_properties.insert(name, after);
+                set.push((name, after));
             }
         }
+        update.set_properties = Values::from_iter(set);
         self.check_update(&update, &update.set_properties)?;
         let lists = [
             &update.unset_properties,
@@ -466,7 +468,7 @@ impl Builder<'_> {
         self.checked(check_parts(
             content,
             &update.add_labels,
-            &BTreeMap::new(),
+            &Default::default(),
             properties,
         ))
     }
@@ -673,6 +675,7 @@ fn nullable<'v, T>(
 /// The stored properties after a write. One that Cypher shows as it was written keeps its form.
 fn merged(written: &Map, before: &Values, fields: &[&str]) -> Result<Values, Error> {
     let mut after = before.clone();
+    after.reserve(written.len());
     for (key, value) in written.iter() {
         let stored = before.get(&**key);
         if fields.contains(&&**key) && stored.is_none() {

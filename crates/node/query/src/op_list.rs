@@ -1,4 +1,4 @@
-//! The operations of a commit. A decoded one takes over a kilobyte for its maps, so those that exceed one log entry wait
+//! The operations of a commit. A decoded one takes several times its encoding, so those that exceed one log entry wait
 //! encoded (ADR 0075).
 
 use std::borrow::Cow;

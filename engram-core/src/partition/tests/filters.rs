@@ -47,7 +47,8 @@ fn value() -> impl Strategy<Value = Value> {
     scalar.prop_recursive(3, 8, 3, |inner| {
         prop_oneof![
             prop::collection::vec(inner.clone(), 0..4).prop_map(Value::List),
-            prop::collection::btree_map(key(), inner, 0..3).prop_map(Value::Object),
+            prop::collection::btree_map(key(), inner, 0..3)
+                .prop_map(|it| Value::Object(Values::from_iter(it))),
         ]
     })
 }
@@ -57,7 +58,7 @@ fn key() -> impl Strategy<Value = String> {
 }
 
 fn values() -> impl Strategy<Value = Values> {
-    prop::collection::btree_map(key(), value(), 0..5)
+    prop::collection::btree_map(key(), value(), 0..5).prop_map(Values::from_iter)
 }
 
 fn labels() -> impl Strategy<Value = BTreeSet<String>> {

@@ -1,6 +1,6 @@
 //! A partition with its log: commands go in, crashes and restarts replay what was lost.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::checkpoint::MemoryFiles;
@@ -58,7 +58,7 @@ pub fn remember(name: &str, vector: Option<[f32; 4]>) -> Remember {
         embedding: vector.map(make),
         embedding_model: String::new(),
         labels: BTreeSet::new(),
-        properties: BTreeMap::new(),
+        properties: Default::default(),
         confidence: Unit::ONE,
         edges: Vec::new(),
         expected: Expected::Anything,

@@ -44,7 +44,7 @@ pub(super) fn value_of<'a>(memory: &'a Memory, key: &str) -> Option<ValueRef<'a>
 /// Finds at least the memories with this value.
 fn test_for(key: &str, value: ValueRef<'_>) -> (String, ValueTest) {
     match value {
-        ValueRef::Object(fields) => match fields.first_key_value() {
+        ValueRef::Object(fields) => match fields.iter().next() {
             Some((field, inner)) => test_for(&format!("{key}.{field}"), inner.view()),
             None => (key.to_owned(), ValueTest::Exists),
         },

@@ -163,7 +163,7 @@ fn datum_of(value: &Stored) -> Datum {
         Stored::Float(it) => Datum::Float(*it),
         Stored::Text(it) => Datum::String(it.clone()),
         Stored::List(items) => Datum::List(items.iter().map(datum_of).collect()),
-        Stored::Object(fields) => match fields.first_key_value().filter(|_| fields.len() == 1) {
+        Stored::Object(fields) => match fields.iter().next().filter(|_| fields.len() == 1) {
             Some((tag, it)) if tag == "$node" => Datum::Node(node_of(it)),
             Some((tag, it)) if tag == "$relationship" => Datum::Relationship(relationship_of(it)),
             Some((tag, it)) if tag == "$path" => path_of(it),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use engram_types::command::{
-    Applied, InternalCommand, OpOutcome, OverlayDelta, PartitionCommand, Reembed, Write,
+    Applied, InternalCommand, OpOutcome, OverlayDelta, PartitionCommand, Reembed,
 };
 use engram_types::device_sync::SyncCommand;
 use engram_types::history::HistoryCommand;
@@ -12,14 +12,13 @@ use engram_types::split::SplitCommand;
 use engram_types::transaction::Commit;
 
 use super::field::{Field, conversions, fields, message, oneof};
-use super::{commit, known, required};
+use super::{known, required};
 use crate::convert::{DecodeError, decode_record, encode_record};
 use crate::log::{self as wire, partition_command::Command};
 
 conversions! { PartitionCommand as wire::PartitionCommand, Applied as wire::Applied }
 
 oneof! { PartitionCommand as Command {
-    Write(write),
     Load(load),
     Reembed(reembed),
     Split(command),
@@ -35,6 +34,7 @@ oneof! { PartitionCommand as Command {
     Drop in Drop,
 } except {
     encode {
+        Self::Write(write) => Command::Write(encode_record(write)),
         Self::Create { config, slots } => Command::Create(create(config, *slots)),
         Self::CreateWithHistory { config, slots, fork, stamp } => Command::CreateWithHistory(wire::CreateWithHistory {
             create: Some(create(config, *slots)),
@@ -43,6 +43,8 @@ oneof! { PartitionCommand as Command {
         }),
     }
     decode {
+        Command::Write(write) => Self::Write(decode_record(&write)?),
+        Command::OldWrite(write) => Self::Write(write.try_into()?),
         Command::Create(create) => Self::Create {
             config: required("config", create.config)?.try_into()?,
             slots: slot_range(create.slot_start, create.slot_end)?,
@@ -65,11 +67,9 @@ fields! {
     PartitionCommand as wire::PartitionCommand:
         |it| wire::PartitionCommand { command: Some(Field::encode(it)) },
         |what, it| Field::decode(what, known("a command", it.command)?);
-    Write as wire::Write: |it| it.into(), |_, it| it.try_into();
     Reembed as wire::Reembed: |it| it.into(), |_, it| it.try_into();
     OverlayDelta as wire::OverlayDelta: |it| it.into(), |_, it| it.try_into();
-    Box<Commit> as Bytes: |it| commit::encode(it), |_, it| commit::decode(it).map(Box::new);
-    HistoryCommand, InternalCommand, SyncCommand, SplitCommand as Bytes: |it| encode_record(it), |_, it| decode_record(&it);
+    Box<Commit>, HistoryCommand, InternalCommand, SyncCommand, SplitCommand as Bytes: |it| encode_record(it), |_, it| decode_record(&it);
     (u32, OpOutcome) as wire::Outcome:
         |it| wire::Outcome { index: it.0, outcome: Some((&it.1).into()) },
         |_, it| Ok((it.index, known("an outcome", it.outcome)?.try_into()?));

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engram_types::model::SortedMap;
+
 use crate::convert::DecodeError;
 
 /// A type that a log entry holds as `W`.
@@ -45,7 +47,7 @@ impl<T: Field<W> + Ord, W> Field<Vec<W>> for BTreeSet<T> {
     }
 }
 
-impl<T: Field<W>, W> Field<BTreeMap<String, W>> for BTreeMap<String, T> {
+impl<T: Field<W>, W> Field<BTreeMap<String, W>> for SortedMap<String, T> {
     fn encode(value: &Self) -> BTreeMap<String, W> {
         let entry = |(key, it): (&String, &T)| (key.clone(), T::encode(it));
         value.iter().map(entry).collect()

@@ -96,7 +96,7 @@ fn arb_remember() -> impl Strategy<Value = Remember> {
                     embedding,
                     embedding_model,
                     labels,
-                    properties,
+                    properties: properties.into_iter().collect(),
                     confidence,
                     edges,
                     expected,
@@ -369,6 +369,13 @@ proptest! {
     }
 
     #[test]
+    fn the_writes_of_earlier_releases_are_read(write in arb_write()) {
+        let entry = entry_of(wire::partition_command::Command::OldWrite((&write).into()));
+        let decoded = decode_group_command(Release::FIRST, &entry);
+        prop_assert_eq!(decoded, Ok((PartitionId(1), PartitionCommand::Write(write))));
+    }
+
+    #[test]
     fn answers_survive_the_wire(
         sequence in any::<u64>(),
         outcomes in vec((any::<u32>(), arb_outcome()), 0..6),
@@ -405,7 +412,7 @@ fn entry_of(command: wire::partition_command::Command) -> Vec<u8> {
 }
 
 fn write_of(op: wire::op::Op) -> Vec<u8> {
-    entry_of(wire::partition_command::Command::Write(wire::Write {
+    entry_of(wire::partition_command::Command::OldWrite(wire::Write {
         client: vec![0; 16].into(),
         ops: vec![wire::Op {
             index: 0,
@@ -449,7 +456,7 @@ fn what_is_not_known_is_not_understood() {
         decode_group_command(Release::FIRST, &none.encode_to_vec()),
         Err(DecodeError::NotUnderstood("a command"))
     );
-    let empty_op = entry_of(wire::partition_command::Command::Write(wire::Write {
+    let empty_op = entry_of(wire::partition_command::Command::OldWrite(wire::Write {
         client: vec![0; 16].into(),
         ops: vec![wire::Op::default()],
         ..Default::default()
@@ -512,7 +519,7 @@ fn parts_out_of_range_are_refused() {
             "context is missing",
         ),
         (
-            entry_of(wire::partition_command::Command::Write(wire::Write {
+            entry_of(wire::partition_command::Command::OldWrite(wire::Write {
                 client: vec![0; 15].into(),
                 ..Default::default()
             })),
@@ -541,7 +548,7 @@ fn operations_come_in_order_of_their_index() {
         index,
         op: Some(associate(0, "a", "r")),
     };
-    let entry = entry_of(wire::partition_command::Command::Write(wire::Write {
+    let entry = entry_of(wire::partition_command::Command::OldWrite(wire::Write {
         client: vec![0; 16].into(),
         ops: vec![op(1), op(1)],
         ..Default::default()

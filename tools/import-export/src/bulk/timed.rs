@@ -4,11 +4,12 @@
 //! association only once. Consecutive lines of one association are therefore summed, also across
 //! batches. The sums reproduce the exported weight and evidence to the bit.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use engram_proto::convert::ChunkBuilder;
 use engram_types::command::{EvidenceSums, Expected, Op, Remember, RestoreEdge, RestoreMemory};
-use engram_types::model::{Embedding, Hlc, MemoryId, Metric, Relation, Unit, Values};
+use engram_types::model::{Embedding, Hlc, MemoryId, Metric, Relation, Unit, Value, Values};
 use engram_types::rows::{EdgeRow, MemoryRow, PackedRow};
 use engram_types::value::split_properties;
 use engram_types::vector::normalise;
@@ -33,7 +34,8 @@ struct OpenEdge {
     first: Batch,
     /// Its `sum_wc` is still in multiples of 2^-64.
     restore: RestoreEdge,
-    properties: Values,
+    /// Nothing bounds the keys of all rows together.
+    properties: BTreeMap<String, Value>,
 }
 
 impl Timed {
@@ -141,7 +143,7 @@ impl OpenEdge {
         Ok(Self {
             first: Batch::default(),
             restore,
-            properties: Values::new(),
+            properties: BTreeMap::new(),
         })
     }
 
@@ -162,7 +164,9 @@ impl OpenEdge {
         sums.sum_wc = sums.sum_wc.div_ceil(u128::from(Unit::ONE.bits()));
         match self.properties.is_empty() {
             true => Op::RestoreEdge(self.restore),
-            false => Op::RestoreEdgeWithProperties(self.restore, self.properties),
+            false => {
+                Op::RestoreEdgeWithProperties(self.restore, Values::from_iter(self.properties))
+            }
         }
     }
 }

@@ -274,16 +274,16 @@ impl Cells {
             }
         }
         if !self.members.is_empty() {
-            let mut members = model::Values::new();
+            let mut members = Vec::new();
             for (key, value) in std::mem::take(&mut self.members) {
                 if draft.keeps(&value) {
-                    members.insert(key, value_of(value)?);
+                    members.push((key, value_of(value)?));
                 }
             }
             // A column of its own overrules a member.
             draft.properties.edit(|columns| {
-                members.append(columns);
-                *columns = members;
+                members.extend(std::mem::take(columns));
+                *columns = model::Values::from_iter(members);
             })?;
         }
         // The property that repeats the content gives way if the properties are too large with it.

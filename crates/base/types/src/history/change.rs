@@ -53,7 +53,7 @@ impl MemoryImage {
 
     pub(crate) fn same_without(&self, other: &Self, properties: &[String]) -> bool {
         fn others<'a, V>(
-            map: &'a std::collections::BTreeMap<String, V>,
+            map: &'a crate::model::SortedMap<String, V>,
             ignored: &'a [String],
         ) -> impl Iterator<Item = (&'a String, &'a V)> {
             map.iter().filter(|(key, _)| !ignored.contains(key))

@@ -1,10 +1,12 @@
 //! A memory and what makes one acceptable.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Hlc, MemoryId, Metric, Sequence, SpaceConfig, Unit, Values, values_bytes};
+use super::{
+    Hlc, MemoryId, Metric, Sequence, SimpleValues, SpaceConfig, Unit, Values, values_bytes,
+};
 use crate::limits;
 
 /// The label of a schema's record, by which the attribute index finds it. Releases before 0.3 stored any id and label,
@@ -21,7 +23,7 @@ pub struct Memory {
     /// Model name and version that made the embedding; empty when there is none or none was named.
     pub embedding_model: String,
     pub labels: BTreeSet<String>,
-    pub properties: BTreeMap<String, PropertyValue>,
+    pub properties: SimpleValues,
     pub confidence: Unit,
     /// Sequence of the last write of this memory.
     pub version: Sequence,
@@ -173,7 +175,7 @@ fn at_most(
 pub fn check_parts(
     content: &str,
     labels: &BTreeSet<String>,
-    properties: &BTreeMap<String, PropertyValue>,
+    properties: &SimpleValues,
     values: &Values,
 ) -> Result<(), MemoryError> {
     at_most("content", "bytes", content.len(), limits::CONTENT_BYTES_MAX)?;
@@ -269,10 +271,10 @@ mod tests {
     #[test]
     fn parts_are_bounded() {
         let many: BTreeSet<String> = (0..65).map(|n| n.to_string()).collect();
-        assert!(check_parts("", &many, &BTreeMap::new(), &Values::new()).is_err());
+        assert!(check_parts("", &many, &SimpleValues::new(), &Values::new()).is_err());
         let empty = BTreeSet::from([String::new()]);
         assert_eq!(
-            check_parts("", &empty, &BTreeMap::new(), &Values::new()),
+            check_parts("", &empty, &SimpleValues::new(), &Values::new()),
             Err(MemoryError::EmptyLabel)
         );
     }

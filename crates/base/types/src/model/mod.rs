@@ -9,6 +9,7 @@ mod ids;
 mod memory;
 mod release;
 mod request;
+mod sorted_map;
 mod space;
 mod value;
 
@@ -28,8 +29,9 @@ pub use memory::{
 };
 pub use release::Release;
 pub use request::{ClientId, RequestId};
+pub use sorted_map::SortedMap;
 pub use space::{
     Decay, IndexCodes, IndexParameters, Metric, Quantization, SpaceConfig, SpaceConfigError,
 };
 pub(crate) use value::is_64_bits;
-pub use value::{Value, ValueError, Values, set_property, values_bytes};
+pub use value::{SimpleValues, Value, ValueError, Values, set_property, values_bytes};

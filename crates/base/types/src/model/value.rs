@@ -4,15 +4,16 @@
 //! exactly, and one of [`Value`]. Digests cover which map has a key, so a record keeps it where it was written.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-use super::PropertyValue;
+use super::{PropertyValue, SortedMap};
 use crate::limits::VALUE_DEPTH_MAX;
 
 /// Named values: an object, or the properties of a memory or an association.
-pub type Values = BTreeMap<String, Value>;
+pub type Values = SortedMap<String, Value>;
+/// The properties of a memory that are a [`PropertyValue`].
+pub type SimpleValues = SortedMap<String, PropertyValue>;
 
 /// Any JSON value. The order of the variants is part of the stored format.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -171,12 +172,7 @@ pub fn values_bytes(values: &Values) -> usize {
 }
 
 /// Sets one property in whichever of a memory's two maps it belongs to.
-pub fn set_property(
-    properties: &mut BTreeMap<String, PropertyValue>,
-    values: &mut Values,
-    key: String,
-    value: Value,
-) {
+pub fn set_property(properties: &mut SimpleValues, values: &mut Values, key: String, value: Value) {
     let simple = match value {
         Value::Text(text) => Ok(PropertyValue::Text(text)),
         Value::Integer(_) => Err(value),

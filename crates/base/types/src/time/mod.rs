@@ -8,15 +8,13 @@ mod phrases;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-
 use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 use jiff::{Span, Timestamp};
 
 pub use self::phrases::{NamedPeriod, period_in};
-use crate::model::{PropertyValue, Value, Values};
+use crate::model::{SimpleValues, Value, Values};
 
 /// The property with the time from which a memory's statement holds.
 pub const VALID_FROM: &str = "engram_valid_from";
@@ -228,10 +226,7 @@ impl Validity {
 ///
 /// # Errors
 /// When one is no time, or they are in the wrong order. The text says so.
-pub fn normalise_validity(
-    simple: &mut BTreeMap<String, PropertyValue>,
-    exact: &mut Values,
-) -> Result<(), String> {
+pub fn normalise_validity(simple: &mut SimpleValues, exact: &mut Values) -> Result<(), String> {
     let mut ends = [None; 2];
     for (key, end) in [VALID_FROM, VALID_TO].into_iter().zip(&mut ends) {
         let given = (simple.remove(key).map(Value::from)).or_else(|| exact.remove(key));

@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::model::PropertyValue;
 
 /// A Wednesday.
 fn now() -> Now {
@@ -94,12 +95,12 @@ fn a_month_without_a_year_is_near_in_every_year() {
 #[test]
 fn a_validity_is_stored_as_integers_in_order() {
     let text = |text: &str| PropertyValue::Text(text.to_owned());
-    let mut simple = BTreeMap::from([(VALID_FROM.to_owned(), text("1970-01-02"))]);
+    let mut simple = SimpleValues::from([(VALID_FROM.to_owned(), text("1970-01-02"))]);
     let mut exact = Values::new();
     assert_eq!(normalise_validity(&mut simple, &mut exact), Ok(()));
     assert_eq!(exact[VALID_FROM], Value::Integer(DAY_MILLIS.into()));
     for wrong in ["1970-01-01", "soon"] {
-        let mut simple = BTreeMap::from([(VALID_TO.to_owned(), text(wrong))]);
+        let mut simple = SimpleValues::from([(VALID_TO.to_owned(), text(wrong))]);
         assert!(normalise_validity(&mut simple, &mut exact.clone()).is_err());
     }
 }

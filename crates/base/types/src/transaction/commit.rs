@@ -7,7 +7,7 @@ use crate::command::Write;
 use crate::model::{EdgeKey, MemoryHash, Value, Values};
 
 /// Applies wholly, or not at all. Its one outcome is recorded under the request id of `write`.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Commit {
     pub premises: Premises,
     /// They apply before `write`.

@@ -242,8 +242,8 @@ impl Definition {
         };
         let empty = || Value::Object([(LINES.to_owned(), Value::Text(String::new()))].into());
         for number in 0_u32.. {
-            let page = schema.entry(format!("{SCHEMA_PAGE_PREFIX}{number:03}"));
-            if let Some(text) = lines_in(page.or_insert_with(empty))
+            let page = format!("{SCHEMA_PAGE_PREFIX}{number:03}");
+            if let Some(text) = lines_in(schema.get_or_insert_with(page, empty))
                 && text.len() < PAGE_BYTES
             {
                 return text.push_str(&line);

@@ -1,21 +1,17 @@
 //! The two maps in which a memory stores its properties, seen as one, and the paths into them.
 
-use std::collections::BTreeMap;
-
 use super::ValueRef;
-use crate::model::{PropertyValue, Values, set_property};
-
-type Simple = BTreeMap<String, PropertyValue>;
+use crate::model::{PropertyValue, SimpleValues, Value, Values, set_property};
 
 /// All properties of a memory.
 #[derive(Clone, Copy)]
 pub struct PropertiesRef<'a> {
-    simple: &'a Simple,
+    simple: &'a SimpleValues,
     exact: &'a Values,
 }
 
 impl<'a> PropertiesRef<'a> {
-    pub fn new(simple: &'a Simple, exact: &'a Values) -> Self {
+    pub fn new(simple: &'a SimpleValues, exact: &'a Values) -> Self {
         Self { simple, exact }
     }
 
@@ -54,16 +50,18 @@ pub fn top_level_keys(path: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Turns a memory's two maps into one.
-pub fn join_properties(simple: Simple, mut exact: Values) -> Values {
+pub fn join_properties(simple: SimpleValues, mut exact: Values) -> Values {
     exact.extend(simple.into_iter().map(|(key, it)| (key, it.into())));
     exact
 }
 
 /// The inverse of [`join_properties`].
-pub fn split_properties(all: Values) -> (Simple, Values) {
-    let (mut simple, mut exact) = Default::default();
-    for (key, value) in all {
-        set_property(&mut simple, &mut exact, key, value);
+pub fn split_properties(mut all: Values) -> (SimpleValues, Values) {
+    let mut simple = SimpleValues::new();
+    simple.reserve(all.values().filter(|it| it.is_simple()).count());
+    for (key, value) in all.extract_if(Value::is_simple) {
+        set_property(&mut simple, &mut Values::new(), key, value);
     }
-    (simple, exact)
+    all.shrink_to_fit();
+    (simple, all)
 }

@@ -1,8 +1,6 @@
 //! A value that JSON lacks is stored and sent as an object whose only key is a tag, such as `{"$date": "2030-01-01"}`.
 //! The tags are a stored format.
 
-use std::collections::BTreeMap;
-
 /// Precedes the tag in the key.
 pub const MARK: &str = "$";
 
@@ -29,7 +27,10 @@ pub fn key(tag: &str) -> String {
 }
 
 /// The tag and the content of an object that has this form.
-pub fn of<T>(fields: &BTreeMap<String, T>) -> Option<(&str, &T)> {
-    let (key, content) = fields.first_key_value().filter(|_| fields.len() == 1)?;
+pub fn of<'a, T>(
+    fields: impl IntoIterator<Item = (&'a String, &'a T)>,
+) -> Option<(&'a str, &'a T)> {
+    let mut fields = fields.into_iter();
+    let (key, content) = fields.next().filter(|_| fields.next().is_none())?;
     Some((key.strip_prefix(MARK)?, content))
 }

@@ -42,7 +42,8 @@ fn from_object(mut fields: Values) -> Value {
             }
         }
         Some((tags::MAP, Stored::Object(_))) => {
-            if let Some((_, Stored::Object(inner))) = fields.pop_first() {
+            if let Some((_, Stored::Object(inner))) = std::mem::take(&mut fields).into_iter().next()
+            {
                 fields = inner;
             }
         }

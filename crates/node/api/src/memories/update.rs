@@ -156,7 +156,7 @@ fn update_of(config: &SpaceConfig, request: v1::UpdateRequest) -> Result<Update,
     check_parts(
         content,
         &update.add_labels,
-        &BTreeMap::new(),
+        &Default::default(),
         &update.set_properties,
     )?;
     update.expected = input::expected(request.expected_version);

@@ -2,9 +2,13 @@
 //!
 //! They are converted when they are read. Their stored bytes stay, because the hash of a partition's log covers them.
 
+use bytes::Bytes;
 use engram_core::command::PartitionCommand;
+use engram_core::transaction::Commit;
 use engram_core::types::{PartitionId, Release};
-use engram_proto::convert::{DecodeError, decode_group_command, release_of};
+use engram_proto::convert::{
+    DecodeError, decode_group_command, decode_record, encode_record, release_of,
+};
 use engram_proto::log::{self, partition_command::Command};
 use prost::Message as _;
 
@@ -40,7 +44,7 @@ fn unwrapped(entry: &[u8]) -> Option<Vec<u8>> {
         Command::Internal(log::Internal { stamp, command })
     };
     *place = match &command[..] {
-        [COMMIT, ..] => Command::Commit(command.slice(1..)),
+        [COMMIT, ..] => Command::Commit(encode_record(&commit(command.slice(1..))?)),
         [RECORD, OLD_SET_CODES, rest @ ..] => internal(&[RECORD, SET_CODES], rest),
         [RECORD, OLD_INTERNAL, rest @ ..] => internal(&[RECORD], rest),
         _ => return None,
@@ -48,12 +52,20 @@ fn unwrapped(entry: &[u8]) -> Option<Vec<u8>> {
     Some(message.encode_to_vec())
 }
 
+fn commit(message: Bytes) -> Option<Commit> {
+    let message = log::Commit::decode(message).ok()?;
+    Some(Commit {
+        premises: decode_record(&message.premises).ok()?,
+        edges: decode_record(&message.edges).ok()?,
+        write: message.write?.try_into().ok()?,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use engram_core::command::{InternalCommand, Write};
     use engram_core::history::HistoryCommand;
     use engram_core::keys;
-    use engram_core::transaction::Commit;
     use engram_core::types::{ClientId, Hlc, IndexCodes};
 
     use super::*;

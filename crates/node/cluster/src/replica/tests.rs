@@ -1,6 +1,6 @@
 //! A data group's machine fed with entries as consensus would, through crashes and snapshots.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -145,7 +145,7 @@ fn remember(counter: u64) -> PartitionCommand {
         embedding: Some(Embedding::new(row, DIMENSION, Metric::L2).unwrap()),
         embedding_model: String::new(),
         labels: BTreeSet::new(),
-        properties: BTreeMap::new(),
+        properties: Default::default(),
         confidence: Unit::ONE,
         edges: Vec::new(),
         expected: Expected::Anything,

@@ -92,9 +92,9 @@ impl Remote for Script {
         request: ProposeRequest,
         _wait: Duration,
     ) -> Result<ProposeResponse, LinkError> {
-        use engram_proto::log::partition_command::Command;
-        let command = request.command.and_then(|command| command.command);
-        let Some(Command::Write(write)) = command else {
+        use engram_core::command::PartitionCommand;
+        let command = request.command.map(PartitionCommand::try_from);
+        let Some(Ok(PartitionCommand::Write(write))) = command else {
             panic!("only writes are sent here")
         };
         let answer = match self.next(node, Some(write.retried))? {

@@ -1,9 +1,9 @@
 //! What the pages of each table hold.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use engram_core::text::{MemoryText, VectorKey};
-use engram_core::types::{Hlc, PropertyValue, Sequence, Unit, Values};
+use engram_core::types::{Hlc, Sequence, SimpleValues, Unit, Values};
 use serde::{Deserialize, Serialize};
 
 use super::Row;
@@ -14,7 +14,7 @@ pub struct Record {
     pub content: String,
     pub embedding_model: String,
     pub labels: BTreeSet<String>,
-    pub properties: BTreeMap<String, PropertyValue>,
+    pub properties: SimpleValues,
     pub values: Values,
     pub confidence: Unit,
     pub version: Sequence,

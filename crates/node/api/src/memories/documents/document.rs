@@ -1,6 +1,6 @@
 //! From a document and its parts to the memories and associations that store it. No I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, ReplaceEdges};
 use engram_core::edges::SOURCE;
@@ -277,7 +277,8 @@ impl Document {
         };
         let labels: BTreeSet<String> = given.labels.into_iter().collect();
         let mut properties = values_from_api(given.properties)?;
-        normalise_validity(&mut BTreeMap::new(), &mut properties).map_err(InputError::Invalid)?;
+        normalise_validity(&mut Default::default(), &mut properties)
+            .map_err(InputError::Invalid)?;
         if properties.contains_key(PROPERTY) {
             return Err(InputError::Reserved(format!("the property {PROPERTY:?}")));
         }

@@ -53,7 +53,7 @@ pub struct Revision {
     pub derived: BTreeSet<String>,
 }
 
-/// Operations have only the encoding of the log.
+/// Stored revisions hold their operations as protobuf.
 fn encode_ops<S: Serializer>(ops: &[Op], serializer: S) -> Result<S::Ok, S::Error> {
     let write = Write {
         client: Default::default(),

@@ -185,7 +185,8 @@ impl Message {
         let mut properties = values_from_api(given.properties)?;
         let source = properties.remove(SOURCE_KEY);
         let source = source.and_then(|it| Some(derived_id([it.as_text()?])));
-        normalise_validity(&mut BTreeMap::new(), &mut properties).map_err(InputError::Invalid)?;
+        normalise_validity(&mut Default::default(), &mut properties)
+            .map_err(InputError::Invalid)?;
         input::check_values(&properties)?;
         let labels =
             BTreeSet::from_iter(given.labels.into_iter().chain([MESSAGE_LABEL.to_owned()]));
@@ -212,7 +213,7 @@ impl Message {
         };
         let (content, mut all) = (marks.content(&given.text), properties.clone());
         all.insert(PROPERTY.to_owned(), marks.to_value());
-        check_parts(&content, &labels, &BTreeMap::new(), &all)?;
+        check_parts(&content, &labels, &Default::default(), &all)?;
         Ok(Self {
             place,
             id,
