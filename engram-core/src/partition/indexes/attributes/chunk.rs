@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::key::{Key, search, search_near};
+use super::key::{Key, search};
 use super::key_list::KeyList;
 use super::packed::{Bytes, RowLayout, Run};
 use super::rows::Row;
@@ -94,16 +94,14 @@ impl<K: Key> Chunk<K> {
     #[inline]
     pub fn seek(
         &self,
-        previous: Option<&Self>,
         key: &K::Query,
         skips: impl Fn(Row) -> bool,
     ) -> Option<(usize, Option<Row>)> {
-        let share = K::share(key, previous.map(|it| &it.last_key), &self.last_key);
         match &self.form {
             Form::Plain(pairs) => {
                 let Pairs { keys, rows } = &**pairs;
-                let (count, compare) = ((rows.len(), share), |at| keys.compare(at, key));
-                let (at, is_equal) = search_near(count, compare, |at| skips(rows[at]));
+                let (at, is_equal) =
+                    search(rows.len(), |at| keys.compare(at, key), |at| skips(rows[at]));
                 Some((at, is_equal.then(|| rows[at])))
             }
             Form::Packed(layout, bytes) => {
@@ -113,7 +111,7 @@ impl<K: Key> Chunk<K> {
                     let order = self.last_key.query().cmp(key);
                     search(rows.len(), |_| order, skips)
                 } else {
-                    K::search(keys, (rows.len(), share), key, skips)?
+                    K::search(keys, rows.len(), key, skips)?
                 };
                 Some((at, is_equal.then(|| rows.row(at))))
             }

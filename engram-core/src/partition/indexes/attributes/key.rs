@@ -17,13 +17,6 @@ use crate::value::NumberKey;
 /// One in so many texts is stored whole, so that a search can begin there.
 const RESTART_INTERVAL: Limit = scaled(16, 3);
 
-/// A search near an expected position looks at so many keys at once, a cache line of hashes apart.
-const PROBES: usize = 12;
-const PROBE_STEP: usize = 4;
-
-/// The number of keys, and the [`Key::share`] of the one that is sought.
-pub type Count = (usize, Option<f32>);
-
 /// A position, and whether its key is the one that was sought.
 pub type Found = (usize, bool);
 
@@ -34,20 +27,15 @@ pub trait Key: Clone + Ord {
 
     fn query(&self) -> &Self::Query;
 
-    /// About how far a key lies from `low` to `high`, from 0 to 1, where keys are spread evenly.
-    fn share(_key: &Self::Query, _low: Option<&Self>, _high: &Self) -> Option<f32> {
-        None
-    }
-
     fn encode(keys: &Self::List, bytes: &mut Vec<u8>);
 
     /// The `count` keys that were encoded.
     fn decode(bytes: &[u8], count: usize) -> Option<Self::List>;
 
-    /// As [`search_near`], among encoded keys.
+    /// As [`search`], among encoded keys.
     fn search(
         bytes: &[u8],
-        count: Count,
+        count: usize,
         key: &Self::Query,
         skips: impl Fn(usize) -> bool,
     ) -> Option<Found>;
@@ -62,35 +50,6 @@ pub fn search(
 ) -> Found {
     let at = bisect(count, |at| is_before(compare(at), || skips(at)));
     (at, compare(at).is_eq())
-}
-
-/// As [`search`]. Its probes do not depend on each other, so they wait for memory once, where a bisection waits at each step.
-#[inline]
-pub fn search_near(
-    (count, share): Count,
-    compare: impl Fn(usize) -> Ordering,
-    skips: impl Fn(usize) -> bool,
-) -> Found {
-    let (span, mut range) = ((PROBES - 1) * PROBE_STEP + 1, 0..count);
-    if let (Some(share), Some(last_start)) = (share, count.checked_sub(span)) {
-        let expected = (share * count as f32) as usize;
-        let start = expected.saturating_sub(span / 2).min(last_start);
-        let probe = |number| start + number * PROBE_STEP;
-        let is_passed =
-            |number: &usize| is_before(compare(probe(*number)), || skips(probe(*number)));
-        range = match (0..PROBES).filter(is_passed).count() {
-            0 => 0..start + 1,
-            PROBES => probe(PROBES - 1)..count,
-            passed => probe(passed - 1) + 1..probe(passed) + 1,
-        };
-    }
-    let first = range.start;
-    let (at, is_equal) = search(
-        range.len(),
-        |at| compare(first + at),
-        |at| skips(first + at),
-    );
-    (first + at, is_equal)
 }
 
 #[inline(always)]
@@ -130,7 +89,7 @@ macro_rules! numeric {
             #[inline]
             fn search(
                 mut bytes: &[u8],
-                (count, _): Count,
+                count: usize,
                 key: &Self,
                 skips: impl Fn(usize) -> bool,
             ) -> Option<Found> {
@@ -177,13 +136,6 @@ impl Key for MemoryHash {
         self
     }
 
-    #[inline]
-    fn share(key: &Self, low: Option<&Self>, high: &Self) -> Option<f32> {
-        let start = |it: &Self| (u128::from_be_bytes(it.0) >> u64::BITS) as u64;
-        let beyond_low = |it| start(it).saturating_sub(low.map_or(0, start)) as f32;
-        Some(beyond_low(key) / beyond_low(high).max(1.0))
-    }
-
     fn encode(keys: &Vec<Self>, bytes: &mut Vec<u8>) {
         bytes.extend(keys.iter().flat_map(|it| it.0));
     }
@@ -204,12 +156,12 @@ impl Key for MemoryHash {
     #[inline]
     fn search(
         bytes: &[u8],
-        count: Count,
+        count: usize,
         key: &Self,
         skips: impl Fn(usize) -> bool,
     ) -> Option<Found> {
-        let keys = bytes.as_chunks().0.get(..count.0)?;
-        Some(search_near(count, |at| Self(keys[at]).cmp(key), skips))
+        let keys = bytes.as_chunks().0.get(..count)?;
+        Some(search(count, |at| Self(keys[at]).cmp(key), skips))
     }
 }
 
@@ -278,7 +230,7 @@ impl Key for Arc<str> {
 
     fn search(
         mut bytes: &[u8],
-        (count, _): Count,
+        count: usize,
         key: &str,
         skips: impl Fn(usize) -> bool,
     ) -> Option<Found> {
@@ -307,26 +259,5 @@ impl Key for Arc<str> {
             }
         }
         None
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_search_finds_the_same_wherever_it_expects_the_key() {
-        for count in [1, 44, 45, 46, 200] {
-            // Each key stands twice.
-            for (key, skipped) in (0..count).flat_map(|it| [(it / 2, 0), (it / 2, it)]) {
-                let (compare, skips) = (|at: usize| (at / 2).cmp(&key), |at| at < skipped);
-                for share in [0.0, 0.1, 0.5, 0.97, 1.0, 7.0] {
-                    assert_eq!(
-                        search_near((count, Some(share)), compare, skips),
-                        search(count, compare, skips)
-                    );
-                }
-            }
-        }
     }
 }

@@ -109,8 +109,7 @@ impl<K: Key> Sorted<K> {
         let Some(chunk) = self.chunks.get(number) else {
             return (self.end(), None);
         };
-        let previous = self.chunks[..number].last();
-        let (at, row) = chunk.seek(previous, key, skips).unwrap_or_default();
+        let (at, row) = chunk.seek(key, skips).unwrap_or_default();
         (Place(number, at), row)
     }
 
