@@ -12,6 +12,7 @@ use engram_types::split::SplitCommand;
 use engram_types::transaction::Commit;
 
 use super::field::{Field, conversions, fields, message, oneof};
+use super::op::check_order;
 use super::{known, required};
 use crate::convert::{DecodeError, decode_record, encode_record};
 use crate::log::{self as wire, partition_command::Command};
@@ -66,7 +67,10 @@ message! { Applied as Applied { sequence, outcomes } }
 fields! {
     PartitionCommand as wire::PartitionCommand:
         |it| wire::PartitionCommand { command: Some(Field::encode(it)) },
-        |what, it| Field::decode(what, known("a command", it.command)?);
+        |what, it| {
+            let command: Self = Field::decode(what, known("a command", it.command)?)?;
+            command.write().map_or(Ok(()), check_order).map(|()| command)
+        };
     Reembed as wire::Reembed: |it| it.into(), |_, it| it.try_into();
     OverlayDelta as wire::OverlayDelta: |it| it.into(), |_, it| it.try_into();
     Box<Commit>, HistoryCommand, InternalCommand, SyncCommand, SplitCommand as Bytes: |it| encode_record(it), |_, it| decode_record(&it);

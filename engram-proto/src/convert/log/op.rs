@@ -17,39 +17,29 @@ use crate::log::{
     self as wire, op::Op as WireOp, outcome::Outcome, rejection::Why, update::Expiry,
 };
 
-pub(super) fn op_to_wire((index, op): &(u32, Op)) -> wire::Op {
-    wire::Op {
-        index: *index,
-        op: Some(op.into()),
+/// Outcomes are found by the indexes of the operations, so these must ascend.
+pub(super) fn check_order(write: &Write) -> Result<(), DecodeError> {
+    match write.ops.array_windows().find(|[a, b]| a.0 >= b.0) {
+        Some([_, (index, _)]) => Err(DecodeError::OutOfRange {
+            what: "operation index",
+            actual: u64::from(*index),
+        }),
+        None => Ok(()),
     }
-}
-
-pub(super) fn ops_from_wire(
-    messages: impl ExactSizeIterator<Item = Result<wire::Op, DecodeError>>,
-) -> Result<Vec<(u32, Op)>, DecodeError> {
-    let mut ops: Vec<(u32, Op)> = Vec::with_capacity(messages.len());
-    for op in messages {
-        let op = op?;
-        if ops.last().is_some_and(|(last, _)| *last >= op.index) {
-            let actual = u64::from(op.index);
-            return Err(DecodeError::OutOfRange {
-                what: "operation index",
-                actual,
-            });
-        }
-        ops.push((op.index, known("an operation", op.op)?.try_into()?));
-    }
-    Ok(ops)
 }
 
 impl From<&Write> for wire::Write {
     fn from(write: &Write) -> Self {
+        let op = |(index, op): &(u32, Op)| wire::Op {
+            index: *index,
+            op: Some(op.into()),
+        };
         Self {
             client: write.client.0.to_vec().into(),
             counter: write.counter,
             retried: write.retried,
             stamp: write.stamp.0,
-            ops: write.ops.iter().map(op_to_wire).collect(),
+            ops: write.ops.iter().map(op).collect(),
         }
     }
 }
@@ -58,12 +48,17 @@ impl TryFrom<wire::Write> for Write {
     type Error = DecodeError;
 
     fn try_from(message: wire::Write) -> Result<Self, DecodeError> {
+        let op = |it: wire::Op| Ok((it.index, known("an operation", it.op)?.try_into()?));
         Ok(Self {
             client: client(&message.client)?,
             counter: message.counter,
             retried: message.retried,
             stamp: Hlc(message.stamp),
-            ops: ops_from_wire(message.ops.into_iter().map(Ok))?,
+            ops: message
+                .ops
+                .into_iter()
+                .map(op)
+                .collect::<Result<_, DecodeError>>()?,
         })
     }
 }

@@ -553,5 +553,28 @@ fn operations_come_in_order_of_their_index() {
         ops: vec![op(1), op(1)],
         ..Default::default()
     }));
-    assert!(decode_group_command(Release::FIRST, &entry).is_err());
+    let refusal = Err(DecodeError::OutOfRange {
+        what: "operation index",
+        actual: 1,
+    });
+    assert_eq!(decode_group_command(Release::FIRST, &entry), refusal);
+
+    let message = wire::Write {
+        client: vec![0; 16].into(),
+        ops: vec![op(2), op(1)],
+        ..Default::default()
+    };
+    let write = Write::try_from(message).unwrap();
+    let commit = engram_types::transaction::Commit {
+        premises: Default::default(),
+        edges: Vec::new(),
+        write: write.clone(),
+    };
+    for command in [
+        PartitionCommand::Write(write),
+        PartitionCommand::Commit(Box::new(commit)),
+    ] {
+        let entry = encode_group_command(Release::CURRENT, PartitionId(1), &command);
+        assert_eq!(decode_group_command(Release::CURRENT, &entry), refusal);
+    }
 }
