@@ -16,7 +16,7 @@ use crate::partition::{Direction, Parents, Partition, PartitionOptions, Partitio
 use crate::split::{CopiedRecord, SplitCommand};
 use crate::storage::{self, Batch, Durability, MemoryStorage, Order, Reader, Storage};
 use crate::transaction::{Commit, EdgeEdit, Premises};
-use crate::types::{EdgeKey, PartitionId, SlotRange, Value, Values};
+use crate::types::{EdgeKey, PartitionId, Release, SlotRange, Value, Values};
 
 const EDGES: storage::Family = storage::Family::Edges;
 const TARGETS: [&str; 7] = [
@@ -250,6 +250,26 @@ fn a_purge_of_the_target_finds_what_a_branch_wrote_also_after_a_purge_in_its_par
         purge_target(&mut family, partition, "set");
     }
     assert!(!is_stored(&family, "on the branch"));
+}
+
+#[test]
+fn a_purge_of_the_target_has_one_effect_whether_an_old_entry_was_replayed_or_converted() {
+    let [replayed, converted] = [false, true].map(|is_converted| {
+        let mut family = family();
+        let branch = family.fork(P, None);
+        family.get(branch).set_release(Release::FOURTH);
+        edit(&mut family, branch, "kept", set("by an old entry"));
+        if is_converted {
+            family.storage = Arc::new(old_store(&family));
+        }
+        family.reopen();
+        family.get(branch).set_release(Release::CURRENT);
+        purge_target(&mut family, P, "kept");
+        purge_target(&mut family, branch, "kept");
+        let branch = family.get(branch);
+        (edges_of(branch), branch.view().digests())
+    });
+    assert_eq!(replayed, converted);
 }
 
 #[test]
