@@ -436,6 +436,15 @@ pub fn all_edges(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(edges(partition, EDGE, &[]))
 }
 
+/// As [`all_edges`], but a branch's reader shows only what the branch has stored, with its tombstones: the range
+/// begins before the table.
+pub(crate) fn own_edges(partition: PartitionId) -> KeyRange {
+    KeyRange {
+        start: partition_records(partition).start,
+        end: all_edges(partition).end,
+    }
+}
+
 pub(crate) fn edges_after(partition: PartitionId, after: Option<&EdgeKey>) -> KeyRange {
     let all = all_edges(partition);
     match after {

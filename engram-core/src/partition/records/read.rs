@@ -162,6 +162,14 @@ pub fn in_edges(
         .map(|entry| keys::parse_reverse_edge(&entry?.0).ok_or_else(|| bad_key("an edge")))
 }
 
+/// The edges that a branch has written or removed itself.
+pub fn own_edges(
+    reader: &dyn Reader,
+    partition: PartitionId,
+) -> impl Iterator<Item = Result<EdgeKey, StorageError>> + '_ {
+    edge_records(reader, &keys::own_edges(partition)).map(|entry| entry.map(|(key, _)| key))
+}
+
 /// The further edges that are stored with the ends and the type of this one.
 pub fn parallel_edges(
     reader: &dyn Reader,

@@ -266,6 +266,7 @@ fn a_purge_of_the_target_has_one_effect_whether_an_old_entry_was_replayed_or_con
         family.get(branch).set_release(Release::CURRENT);
         purge_target(&mut family, P, "kept");
         purge_target(&mut family, branch, "kept");
+        assert!(!is_stored(&family, "by an old entry"));
         let branch = family.get(branch);
         (edges_of(branch), branch.view().digests())
     });
