@@ -331,3 +331,46 @@ fn a_chat_with_a_changing_prompt_is_stored_once_and_a_forgotten_turn_stays_away(
     );
     assert_ne!(second[3], "");
 }
+
+fn remember(db: &Db, arguments: &Value) -> String {
+    let id = &result_of(db, "remember", arguments)["id"];
+    id.as_str().unwrap().to_owned()
+}
+
+fn hits(db: &Db, arguments: &Value) -> Vec<Value> {
+    serde_json::from_value(result_of(db, "search", arguments)["hits"].take()).unwrap()
+}
+
+#[test]
+fn a_superseded_fact_that_is_remembered_again_holds_again() {
+    let db = Db::local();
+    let lisbon = json!({"text": "I live in Lisbon"});
+    let holds = || Vec::from_iter(hits(&db, &json!({"query": "live"})).iter().map(|it| it["id"].clone()));
+    let mut id = remember(&db, &lisbon);
+    for town in ["Oslo", "Paris"] {
+        // A version that names the id of the one before it must not replace that one.
+        let links = [json!({"to": id, "relation": "supersedes"})];
+        let moved = json!({"text": format!("I live in {town}"), "id": id, "links": links});
+        let moved = remember(&db, &moved);
+        assert_eq!(holds(), [moved]);
+        id = remember(&db, &lisbon);
+        assert_eq!(holds(), [id.as_str()]);
+    }
+    assert_eq!(remember(&db, &lisbon), id);
+    assert_eq!(hits(&db, &json!({"query": "live", "valid_at": "any"})).len(), 5);
+}
+
+#[test]
+fn a_corrected_text_keeps_its_labels_and_properties_unless_it_brings_others() {
+    let db = Db::local();
+    let corrected = |note: Value| {
+        remember(&db, &note);
+        let hit = hits(&db, &json!({"query": "Bruno"})).remove(0);
+        json!([hit["content"], hit["labels"], hit["properties"]["age"]])
+    };
+    corrected(json!({"id": "a", "text": "Bruno naps", "labels": ["pet"], "properties": {"age": 3}}));
+    let note = json!({"id": "a", "text": "Bruno eats"});
+    assert_eq!(corrected(note), json!(["Bruno eats", ["pet"], 3]));
+    let note = json!({"id": "a", "text": "Bruno digs", "labels": ["tortoise"], "properties": {}});
+    assert_eq!(corrected(note), json!(["Bruno digs", ["tortoise"], null]));
+}

@@ -13,7 +13,7 @@ mod relations;
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use engram_client::SpaceClient;
 use engram_client::types::{self, Memory};
@@ -136,13 +136,17 @@ impl Graph {
 
     /// The first of `count` consecutive orders. They follow the clock, so that they also sort the
     /// records of different processes.
-    #[allow(clippy::disallowed_methods, reason = "no simulation runs this server")]
     fn reserve_orders(&self, count: usize) -> u64 {
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let micros = now.unwrap_or_default().as_micros() as u64;
+        let micros = since_epoch().as_micros() as u64;
         self.next_order.fetch_max(micros, Ordering::Relaxed);
         self.next_order.fetch_add(count as u64, Ordering::Relaxed)
     }
+}
+
+#[allow(clippy::disallowed_methods, reason = "no simulation runs this server")]
+pub(crate) fn since_epoch() -> Duration {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    now.unwrap_or_default()
 }
 
 /// The memories that exist, in the order of `ids`.

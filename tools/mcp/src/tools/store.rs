@@ -13,6 +13,7 @@ use super::{About, Context, Effect, Reply, Tool};
 use crate::error::{Error, at_most};
 use crate::graph::{
     Graph, RELATION_NAME_BYTES, RESERVED, concurrently, entity_name, get_many, is_reserved,
+    since_epoch,
 };
 use crate::limits::ITEMS_MAX;
 
@@ -27,10 +28,11 @@ const REMEMBER: About = About {
     description: "Store a fact, a decision, a note or a whole document, so that search and context \
         find it in later conversations. Write it to make sense alone, with names instead of \
         pronouns: texts that mention the same names are linked. Returns its id. Storing the same \
-        text again makes no second copy. To correct a memory, pass its id, which replaces it. If a \
-        fact has changed, store the new one with a link \"supersedes\" to the old one: that is kept, \
-        and found only for the time when it held. To store a conversation word for word, pass \
-        messages instead of text.",
+        text again makes no second copy, unless it was superseded: then it holds again. To correct \
+        a memory, pass its id; its labels and properties stay unless you pass others. If a fact \
+        has changed, store the new one with a link \"supersedes\" to the old one: that is kept, and \
+        found only for the time when it held. To store a conversation word for word, pass messages \
+        instead of text.",
 };
 
 #[derive(Deserialize, JsonSchema)]
@@ -47,10 +49,10 @@ struct Note {
     id: String,
     /// Tags for filters, which test them as: label = "work"
     #[serde(default)]
-    labels: Vec<String>,
+    labels: Option<Vec<String>>,
     /// JSON values for filters, which test them as: property.year >= 2020
     #[serde(default)]
-    properties: Map<String, Value>,
+    properties: Option<Map<String, Value>>,
     /// From when it holds, such as 2026-05-01. With a link "supersedes", the default is now.
     #[serde(default)]
     valid_from: String,
@@ -100,44 +102,100 @@ struct Remembered {
 
 impl Reply for Remembered {}
 
-async fn remember(context: Arc<Context>, mut note: Note) -> Result<Remembered, Error> {
-    let space = context.space(&note.space).await?;
-    let ends = [(VALID_FROM, &note.valid_from), (VALID_TO, &note.valid_to)].into_iter();
-    let ends = ends.filter(|(_, time)| !time.is_empty());
-    (note.properties).extend(ends.map(|(key, it)| (key.to_owned(), it.as_str().into())));
-    if !note.messages.is_empty() {
-        return Box::pin(remember_messages(&space, note)).await;
+impl Note {
+    fn labels(&self) -> &[String] {
+        self.labels.as_deref().unwrap_or_default()
     }
-    check(&space, &note).await?;
-    let properties = note.properties.into_iter();
-    let id = match note.links.iter().find(|link| link.relation == SUPERSEDES) {
-        Some(earlier) if note.id.is_empty() => {
-            version_id(&format!("{}\n{}", note.title, note.text), &earlier.to)
-        }
-        _ => note.id,
-    };
-    let document = types::Document {
+
+    /// With the ends of the validity.
+    fn all_properties(&self) -> Map<String, Value> {
+        let ends = [(VALID_FROM, &self.valid_from), (VALID_TO, &self.valid_to)].into_iter();
+        let ends = ends.filter(|(_, time)| !time.is_empty());
+        let mut all = self.properties.clone().unwrap_or_default();
+        all.extend(ends.map(|(key, it)| (key.to_owned(), it.as_str().into())));
+        all
+    }
+
+    fn id_after(&self, earlier: &str) -> String {
+        version_id(&format!("{}\n{}", self.title, self.text), earlier)
+    }
+}
+
+async fn stored(space: &SpaceClient, id: &str) -> Result<Option<types::Memory>, Error> {
+    Ok(get_many(space, &[id.to_owned()]).await?.pop())
+}
+
+async fn is_superseded(space: &SpaceClient, id: &str) -> Result<bool, Error> {
+    let validity = stored(space, id).await?.map(|it| it.validity());
+    let has_ended = |to| to <= since_epoch().as_millis() as i64;
+    Ok(validity.is_some_and(|it| it.is_superseded && it.to.is_some_and(has_ended)))
+}
+
+/// A correction keeps the labels and properties of the stored text, unless it brings others.
+async fn add(space: &SpaceClient, note: &Note, id: String) -> Result<types::AddedDocument, Error> {
+    let properties = note.all_properties().into_iter();
+    let mut document = types::Document {
         id,
-        text: note.text,
-        title: note.title,
+        text: note.text.clone(),
+        title: note.title.clone(),
         format: types::DocumentFormat::Markdown.into(),
-        labels: note.labels,
+        labels: note.labels().to_vec(),
         properties: properties.map(|(key, value)| (key, value.into())).collect(),
         single_hit: true,
         ..Default::default()
     };
+    if !note.id.is_empty()
+        && let Some(mut corrected) = stored(space, &note.id).await?
+    {
+        if note.labels.is_none() {
+            document.labels = corrected.labels;
+        }
+        if note.properties.is_none() {
+            // The server maintains its own.
+            let is_own = |key: &str| key == "engram" || key.starts_with("engram_");
+            corrected.properties.retain(|key, _| !is_own(key));
+            document.properties.extend(corrected.properties);
+        }
+    }
     let request = types::AddRequest {
         documents: vec![document],
         ..Default::default()
     };
     let mut answer = Box::pin(space.add(request)).await?;
-    let added = answer.documents.pop().unwrap_or_default();
-    let is_version = |link: &Link| link.relation == SUPERSEDES && link.to != added.id;
-    let (versions, links): (Vec<_>, Vec<_>) = note.links.into_iter().partition(is_version);
-    for link in versions {
+    Ok(answer.documents.pop().unwrap_or_default())
+}
+
+async fn remember(context: Arc<Context>, mut note: Note) -> Result<Remembered, Error> {
+    let space = context.space(&note.space).await?;
+    if !note.messages.is_empty() {
+        return Box::pin(remember_messages(&space, note)).await;
+    }
+    check(&space, &note).await?;
+    let (versions, links): (Vec<_>, Vec<_>) =
+        (std::mem::take(&mut note.links).into_iter()).partition(|it| it.relation == SUPERSEDES);
+    let mut superseded = Vec::from_iter(versions.into_iter().map(|it| it.to));
+    // Under the id of the version that it supersedes, the text would replace that one.
+    let id = match superseded.first() {
+        Some(earlier) if note.id.is_empty() || superseded.contains(&note.id) => {
+            note.id_after(earlier)
+        }
+        _ => note.id.clone(),
+    };
+    let is_derived = id.is_empty() || id != note.id;
+    let mut added = add(&space, &note, id).await?;
+    // A fact that is stated again, and without a time, holds from now on as a further version.
+    if (is_derived || added.unchanged) && note.valid_from.is_empty() && note.valid_to.is_empty() {
+        let mut earlier = None;
+        while is_superseded(&space, &added.id).await? {
+            let next = add(&space, &note, note.id_after(&added.id)).await?;
+            earlier = Some(std::mem::replace(&mut added, next).id);
+        }
+        superseded.extend(earlier);
+    }
+    for supersedes in superseded {
         let request = types::SupersedeRequest {
             id: added.id.clone(),
-            supersedes: link.to,
+            supersedes,
             ..Default::default()
         };
         space.supersede(request).await.map_err(Error::incomplete)?;
@@ -181,7 +239,7 @@ async fn check(space: &SpaceClient, note: &Note) -> Result<(), Error> {
     if note.text.trim().is_empty() {
         return invalid("the text is empty; to remove a memory, use forget");
     }
-    check_reserved(&note.id, &note.labels)?;
+    check_reserved(&note.id, note.labels())?;
     at_most("links", note.links.len(), ITEMS_MAX, "items")?;
     if !(note.links.iter()).all(|link| (1..=RELATION_NAME_BYTES).contains(&link.relation.len())) {
         return invalid(&format!(
@@ -210,13 +268,14 @@ async fn remember_messages(space: &SpaceClient, note: Note) -> Result<Remembered
         return Err(Error::Invalid(message.to_owned()));
     }
     at_most("messages", note.messages.len(), ITEMS_MAX, "items")?;
+    let (labels, properties) = (note.labels().to_vec(), note.all_properties());
     let (mut messages, mut has_text) = (Vec::new(), false);
     for (number, message) in (1..).zip(note.messages) {
         let invalid = |why| Error::Invalid(format!("message {number}: {why}"));
         let mut message = types::ChatMessage::from_json(message.into()).map_err(invalid)?;
-        message.labels.extend_from_slice(&note.labels);
+        message.labels.extend_from_slice(&labels);
         (message.properties).extend(
-            note.properties
+            properties
                 .iter()
                 .map(|(key, it)| (key.clone(), it.clone().into())),
         );
