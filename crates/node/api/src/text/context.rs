@@ -10,7 +10,7 @@ use engram_core::search::Shingles;
 use engram_core::text::Excerpts;
 use engram_proto::v1;
 
-use self::citation::{Citation, in_spoken_order};
+use self::citation::{Citation, in_spoken_order, with_one_header};
 use self::versions::Versions;
 use super::TextRoom;
 use super::search::SEARCH_LIMIT_MAX;
@@ -41,7 +41,7 @@ struct Block {
 impl Block {
     fn text_with(&self, content: &str) -> String {
         let Citation { note, footer, .. } = &self.citation;
-        format!("[{}]{note}\n{content}{footer}", self.passage.id)
+        with_one_header(&format!("[{}]{note}\n{content}{footer}", self.passage.id))
     }
 
     fn text(&self) -> String {

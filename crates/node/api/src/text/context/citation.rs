@@ -39,6 +39,19 @@ impl Citation {
     }
 }
 
+/// Escapes, as Markdown does, each further line that could be taken for the header of another passage.
+pub(super) fn with_one_header(passage: &str) -> String {
+    let mut escaped = String::with_capacity(passage.len());
+    let line_ends = ['\n', '\r', '\x0b', '\x0c', '\u{85}', '\u{2028}', '\u{2029}'];
+    for (number, line) in passage.split_inclusive(line_ends).enumerate() {
+        let (indent, text) = line.split_at(line.len() - line.trim_start().len());
+        let ends_id = |(at, _): (usize, &str)| text[at + 1..].chars().take(1).all(char::is_whitespace);
+        let is_header = text.starts_with('[') && text.match_indices(']').any(ends_id);
+        escaped.extend([indent, if number > 0 && is_header { "\\" } else { "" }, text]);
+    }
+    escaped
+}
+
 /// The indexes of passages that are listed best first, with all messages where the best of them is, as they were spoken.
 pub(super) fn in_spoken_order(passages: &[&Citation]) -> Vec<usize> {
     let mut starts = BTreeMap::new();
