@@ -345,7 +345,13 @@ fn hits(db: &Db, arguments: &Value) -> Vec<Value> {
 fn a_superseded_fact_that_is_remembered_again_holds_again() {
     let db = Db::local();
     let lisbon = json!({"text": "I live in Lisbon"});
-    let holds = || Vec::from_iter(hits(&db, &json!({"query": "live"})).iter().map(|it| it["id"].clone()));
+    let holds = || {
+        Vec::from_iter(
+            hits(&db, &json!({"query": "live"}))
+                .iter()
+                .map(|it| it["id"].clone()),
+        )
+    };
     let mut id = remember(&db, &lisbon);
     for town in ["Oslo", "Paris"] {
         // A version that names the id of the one before it must not replace that one.
@@ -357,7 +363,10 @@ fn a_superseded_fact_that_is_remembered_again_holds_again() {
         assert_eq!(holds(), [id.as_str()]);
     }
     assert_eq!(remember(&db, &lisbon), id);
-    assert_eq!(hits(&db, &json!({"query": "live", "valid_at": "any"})).len(), 5);
+    assert_eq!(
+        hits(&db, &json!({"query": "live", "valid_at": "any"})).len(),
+        5
+    );
 }
 
 #[test]
@@ -368,7 +377,9 @@ fn a_corrected_text_keeps_its_labels_and_properties_unless_it_brings_others() {
         let hit = hits(&db, &json!({"query": "Bruno"})).remove(0);
         json!([hit["content"], hit["labels"], hit["properties"]["age"]])
     };
-    corrected(json!({"id": "a", "text": "Bruno naps", "labels": ["pet"], "properties": {"age": 3}}));
+    corrected(
+        json!({"id": "a", "text": "Bruno naps", "labels": ["pet"], "properties": {"age": 3}}),
+    );
     let note = json!({"id": "a", "text": "Bruno eats"});
     assert_eq!(corrected(note), json!(["Bruno eats", ["pet"], 3]));
     let note = json!({"id": "a", "text": "Bruno digs", "labels": ["tortoise"], "properties": {}});

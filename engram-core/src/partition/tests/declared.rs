@@ -109,11 +109,11 @@ fn equal(is_on_edges: bool, text: &str) -> Request {
             is_on_edges,
             labels: vec!["r".into()],
             keys: vec![key.into()],
-            method: Method::Equality,
+            method: Method::Ordered,
         },
         bytes_max: 1 << 30,
         hidden: Vec::new(),
-        probe: Probe::Equal(Value::Text(text.into())),
+        probe: Probe::Terms(vec![text.into()..=text.into()]),
         limit: usize::MAX,
         skip: 0,
     }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::support::{Ask as _, create, memory};
-use super::{algorithms, conflicts, layouts, pushdown, transactions};
+use super::{algorithms, conflicts, layouts, pushdown, ranges, transactions};
 use crate::hosts::http_get;
 use crate::rig::LIMIT;
 
@@ -137,6 +137,19 @@ async fn every_layout_gives_the_same_rows(cluster: &Cluster) {
     let search = "CALL db.index.fulltext.queryNodes('words', 'word299') YIELD node RETURN node._id";
     for space in &spaces {
         assert_eq!(space.one(search).await, "new");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ranges_give_the_same_rows_from_any_node() {
+    let (cluster, mut first) = (Cluster::start().await, None);
+    for (name, partitions) in [("one", 1), ("three", 3)] {
+        ranges::fill(&create(&cluster.root, name, partitions, 1).await).await;
+        // Of two nodes, at least one reads the single partition from another.
+        for door in &cluster.doors(name, ROOT_TOKEN)[..2] {
+            let answers = ranges::answers(door).await;
+            assert_eq!(*first.get_or_insert_with(|| answers.clone()), answers);
+        }
     }
 }
 

@@ -25,6 +25,7 @@ mod limits;
 mod loading;
 mod older_names;
 mod pushdown;
+mod ranges;
 mod reading;
 mod schema;
 mod shell;

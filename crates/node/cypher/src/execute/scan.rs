@@ -6,8 +6,8 @@ use super::table::ENTRY_BYTES;
 use super::{Executor, Flow, Sink, proceed};
 use crate::error::Result;
 use crate::plan::expression::Slot;
-use crate::plan::operator::{Ends, Lookup, LookupKey, Scan, members};
-use crate::store::{Direction, Nodes, Predicate, Selection, Store, Token};
+use crate::plan::operator::{Ends, Lookup, LookupKey, Relation, Scan, members};
+use crate::store::{Direction, Nodes, Predicate, Selection, Store, Test, Token};
 use crate::transaction::Entity;
 use crate::value::Value;
 
@@ -60,7 +60,8 @@ impl<'a> Executor<'a> {
 
     pub(super) fn lookup(&mut self, lookup: &Lookup, sink: Sink<'_, 'a>) -> Result<Flow> {
         let value = self.evaluate(&lookup.value)?;
-        let keys: Vec<&Value> = if lookup.is_list {
+        let is_list = lookup.relation == Relation::In;
+        let keys: Vec<&Value> = if is_list {
             members(&value)?.collect()
         } else {
             vec![&value]
@@ -68,9 +69,9 @@ impl<'a> Executor<'a> {
         let (mut seen, mut held) = (FxHashSet::default(), self.budget.reserve());
         for key in keys {
             self.budget.work(1)?;
-            for found in self.find(lookup.by, key)? {
+            for found in self.find(lookup, key)? {
                 if Entity::of(&found).is_some_and(|it| !self.graph.is_deleted(it))
-                    && (!lookup.is_list || seen.insert(found.clone()))
+                    && (!is_list || seen.insert(found.clone()))
                 {
                     held.grow(ENTRY_BYTES)?;
                     self.row[lookup.slot] = found;
@@ -81,8 +82,8 @@ impl<'a> Executor<'a> {
         Ok(Flow::Continue)
     }
 
-    fn find(&self, by: LookupKey, value: &Value) -> Result<Vec<Value>> {
-        let found: Value = match (by, value) {
+    fn find(&mut self, lookup: &Lookup, value: &Value) -> Result<Vec<Value>> {
+        let found: Value = match (lookup.by, value) {
             (LookupKey::Node, Value::Node(_))
             | (LookupKey::Relationship, Value::Relationship(_)) => value.clone(),
             (LookupKey::NodeElementId, Value::String(id)) => {
@@ -94,14 +95,30 @@ impl<'a> Executor<'a> {
                 self.graph.relationship_by_element_id(id)?.into()
             }
             (LookupKey::RelationshipProperty { kind, key }, _)
-                if !value.is_null() && !value.holds_entity() =>
+                if let Some(test) = self.property_test(lookup, value)? =>
             {
-                let found = self.graph.relationships_with(kind, key, value)?;
+                let found = self.graph.relationships_with(kind, key, &test)?;
                 return Ok(found.into_iter().map(Value::from).collect());
             }
             _ => Value::Null,
         };
         Ok(vec![found])
+    }
+
+    /// `None` if no relationship can pass.
+    fn property_test(&mut self, lookup: &Lookup, value: &Value) -> Result<Option<Test>> {
+        let relation = match lookup.relation {
+            Relation::In => Relation::Equals,
+            other => other,
+        };
+        let mut test = relation.test(value.clone())?;
+        if let (Some(test), Some((relation, bound))) = (&mut test, &lookup.bound) {
+            match relation.test(self.evaluate(bound)?)? {
+                Some(other) => test.close_range(&other),
+                None => return Ok(None),
+            };
+        }
+        Ok(test)
     }
 
     pub(super) fn ends(&mut self, op: &Ends, sink: Sink<'_, 'a>) -> Result<Flow> {

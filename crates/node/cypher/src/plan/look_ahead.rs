@@ -36,10 +36,14 @@ impl RowLookup {
                     pairs: Vec::new(),
                 }
             }
-            Op::Lookup(it) if matches!(it.by, LookupKey::NodeElementId) && !it.is_list => Self {
-                keys: vec![(store.token(ID_FIELD).ok()?, it.value.clone())],
-                ..Self::default()
-            },
+            Op::Lookup(it)
+                if matches!(it.by, LookupKey::NodeElementId) && it.relation == Relation::Equals =>
+            {
+                Self {
+                    keys: vec![(store.token(ID_FIELD).ok()?, it.value.clone())],
+                    ..Self::default()
+                }
+            }
             // Each given id must be free.
             Op::Create(creations) => {
                 let id = store.token(ID_FIELD).ok()?;

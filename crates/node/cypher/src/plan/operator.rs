@@ -116,9 +116,17 @@ pub(crate) enum Relation {
     GreaterOrEqual,
     StartsWith,
     IsNotNull,
+    /// The value lists a point and a distance.
+    Near,
+    /// The value lists two corners.
+    InBox,
 }
 
 impl Relation {
+    pub fn is_equality(self) -> bool {
+        matches!(self, Self::Equals | Self::In)
+    }
+
     /// The store's test for this relation to `value`; none if no property can pass it.
     pub fn test(self, value: Value) -> Result<Option<Test>> {
         use Bound::{Excluded, Included, Unbounded};
@@ -142,6 +150,18 @@ impl Relation {
                 Value::String(prefix) => Test::StartsWith(prefix),
                 _ => return Ok(None),
             },
+            Self::Near | Self::InBox => match (self, value.as_list().map(|it| &it[..])) {
+                (Self::InBox, Some([Value::Point(lower), Value::Point(upper)])) => {
+                    Test::InCells(lower.keys_up_to(upper))
+                }
+                (Self::Near, Some([Value::Point(centre), distance]))
+                    if let Some(distance) = distance.as_number() =>
+                {
+                    Test::InCells(centre.keys_near(distance))
+                }
+                // The filter reports what is wrong with the operands.
+                _ => Test::IsNotNull,
+            },
         }))
     }
 }
@@ -158,12 +178,14 @@ pub(crate) fn members(list: &Value) -> Result<impl Iterator<Item = &Value>> {
         .filter(|it| !it.is_null()))
 }
 
-/// Yields the candidates for one value, or for each of a list.
+/// Yields the candidates for one value, for each of a list, or for a range of a relationship's property.
 pub(crate) struct Lookup {
     pub slot: Slot,
     pub by: LookupKey,
+    pub relation: Relation,
     pub value: Expr,
-    pub is_list: bool,
+    /// The other end of a range.
+    pub bound: Option<(Relation, Expr)>,
 }
 
 #[derive(Clone, Copy)]

@@ -50,6 +50,7 @@ impl<'p> Walker<'_, 'p> {
             Op::Scan(scan) => self.scan(scan),
             Op::Lookup(lookup) => {
                 self.expr(&lookup.value);
+                lookup.bound.iter().for_each(|it| self.expr(&it.1));
                 self.write(lookup.slot);
             }
             Op::Ends(ends) => {

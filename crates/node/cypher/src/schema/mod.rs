@@ -167,6 +167,15 @@ impl UsableSchema {
         of(&self.own).chain(inherited).map(|it| &**it)
     }
 
+    /// Whether an index or a constraint orders the entities of a label or a type by this property first.
+    pub fn has_range_index(&self, entity: EntityKind, label: &str, key: &str) -> bool {
+        use DefinitionKind::{PointIndex, RangeIndex, UniqueConstraint};
+        self.on(entity, label).any(|it| {
+            matches!(it.kind, RangeIndex | PointIndex | UniqueConstraint)
+                && it.properties.first().is_some_and(|it| **it == *key)
+        })
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Definition> + Clone {
         self.select(|it| it.definitions.iter())
     }

@@ -11,6 +11,7 @@ mod topology;
 
 use std::sync::Arc;
 
+pub use crate::value::index_key::KeyRange;
 pub use columns::{Columns, Expansion, NO_HANDLE, Piece, Way};
 pub use selection::Relevant;
 pub use selection::{Predicate, Selection, Test};
@@ -210,19 +211,24 @@ pub trait Store {
         Ok(())
     }
 
-    /// Candidates for the relationships of a type whose property `key` equals `value`, each once. Called only where the
+    /// Candidates for the relationships of a type whose property `key` passes `test`, each once. Called only where the
     /// schema declares an index or a constraint on that key. The default returns all of the type.
     fn relationships_with(
         &self,
         kind: Token,
         _key: Token,
-        _value: &Value,
+        _test: &Test,
     ) -> Result<Vec<RelationshipId>> {
         let mut found = Vec::new();
         for node in self.nodes(&Selection::default())? {
             self.relationships(node?, Direction::Outgoing, &[kind], &mut found)?;
         }
         Ok(found.iter().map(|it| it.relationship).collect())
+    }
+
+    /// Whether so few relationships pass a test that their index beats a scan. Like [`Store::estimate`], not a read.
+    fn few_relationships_pass(&self, _kind: Token, _key: Token, _test: &Test) -> Result<bool> {
+        Ok(false)
     }
 
     /// Asks whether [`Self::relationships_with`] may also be called for a key without an index. A statement that writes

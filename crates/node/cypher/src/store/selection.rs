@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::Token;
 use crate::value::Value;
+use crate::value::index_key::{KeyRange, keys_between, keys_with_prefix};
 
 /// The nodes that have all of the labels and satisfy all of the predicates. The default is every node.
 #[derive(Clone, Debug, Default)]
@@ -50,6 +51,15 @@ pub enum Test {
     Range(Bound<Value>, Bound<Value>),
     IsNotNull,
     StartsWith(Arc<str>),
+    /// A point whose [`Value::index_key`] is in one of these ranges.
+    InCells(Vec<KeyRange>),
+}
+
+fn end_of(bound: &Bound<Value>) -> Option<&Value> {
+    match bound {
+        Bound::Included(value) | Bound::Excluded(value) => Some(value),
+        Bound::Unbounded => None,
+    }
 }
 
 impl Test {
@@ -70,7 +80,34 @@ impl Test {
         match self {
             Self::Equals(value) => Some(std::slice::from_ref(value)),
             Self::In(values) => Some(values),
-            Self::Range(..) | Self::IsNotNull | Self::StartsWith(_) => None,
+            Self::Range(..) | Self::IsNotNull | Self::StartsWith(_) | Self::InCells(_) => None,
         }
+    }
+
+    /// Ascending, disjoint ranges with the [`Value::index_key`] of at least each value that passes.
+    pub fn key_ranges(&self) -> Vec<KeyRange> {
+        let only = |value: &Value| {
+            let key = value.index_key();
+            key..=key
+        };
+        let mut ranges = match self {
+            Self::Equals(value) => vec![only(value)],
+            Self::In(values) => values.iter().map(only).collect(),
+            Self::Range(Bound::Unbounded, Bound::Unbounded) | Self::IsNotNull => {
+                vec![0..=u128::MAX]
+            }
+            Self::Range(low, high) => Vec::from_iter(keys_between(end_of(low), end_of(high))),
+            Self::StartsWith(prefix) => vec![keys_with_prefix(prefix)],
+            Self::InCells(cells) => cells.clone(),
+        };
+        ranges.sort_unstable_by_key(|it| *it.start());
+        ranges.dedup_by(|next, kept| {
+            let overlaps = next.start() <= kept.end();
+            if overlaps {
+                *kept = *kept.start()..=*kept.end().max(next.end());
+            }
+            overlaps
+        });
+        ranges
     }
 }

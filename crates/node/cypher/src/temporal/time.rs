@@ -120,7 +120,7 @@ impl Time {
         }
     }
 
-    fn key(self) -> (i128, i32) {
+    pub(crate) fn key(self) -> (i128, i32) {
         (
             i128::from(self.local.nanos) - offset_nanos(self.offset_seconds),
             self.offset_seconds,

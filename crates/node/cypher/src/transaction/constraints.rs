@@ -410,8 +410,11 @@ impl Graph<'_> {
             }
         };
         if constraint.definition.entity == EntityKind::Relationship {
-            let others =
-                self.relationships_with(constraint.label, constraint.keys[0], &values[0])?;
+            let others = self.relationships_with(
+                constraint.label,
+                constraint.keys[0],
+                &Test::Equals(values[0].clone()),
+            )?;
             return (others.into_iter()).try_for_each(|it| compare(Entity::Relationship(it)));
         }
         let predicates = constraint

@@ -244,12 +244,11 @@ impl Store for Graph<'_> {
         &self,
         kind: Token,
         key: Token,
-        value: &Value,
+        test: &Test,
     ) -> Result<Vec<RelationshipId>> {
         let records = &self.buffer.relationships;
-        let test = Test::Equals(value.clone());
-        let indexed = (!self.buffer.relationship_fields.contains(&key)).then_some((key, &test));
-        let mut found = self.store.relationships_with(kind, key, value)?;
+        let indexed = (!self.buffer.relationship_fields.contains(&key)).then_some((key, test));
+        let mut found = self.store.relationships_with(kind, key, test)?;
         found.retain(|it| records.get(it.0).is_none());
         let unwritten =
             |it, key| self.value_to_index(Entity::Relationship(RelationshipId(it)), key);
@@ -257,6 +256,10 @@ impl Store for Graph<'_> {
         found.extend(written.into_iter().map(RelationshipId));
         self.budget.work(1 + found.len())?;
         Ok(found)
+    }
+
+    fn few_relationships_pass(&self, kind: Token, key: Token, test: &Test) -> Result<bool> {
+        self.store.few_relationships_pass(kind, key, test)
     }
 
     fn accept_unindexed_lookup(&self, kind: Token, key: Token) -> bool {

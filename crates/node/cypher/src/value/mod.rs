@@ -9,6 +9,7 @@ mod collections;
 mod compare;
 mod display;
 pub(crate) mod equivalence;
+pub(crate) mod index_key;
 pub(crate) mod operators;
 mod point;
 mod regexes;

@@ -1,10 +1,12 @@
 //! Points in a plane, in space or on the Earth.
 
 use std::cmp::Ordering;
+use std::f64::consts::PI;
 use std::fmt;
 use std::str::FromStr;
 
 use super::display::Float;
+use super::index_key::{KeyRange, cells_over};
 use super::{Map, Value, excerpt};
 use crate::error::invalid;
 use crate::{Error, Result};
@@ -211,6 +213,49 @@ impl Point {
             }
         };
         (self.crs == lower.crs && self.crs == upper.crs).then(|| (0..3).all(inside))
+    }
+
+    /// The index keys of the box that has this point as its lower left corner.
+    pub(crate) fn keys_up_to(&self, upper: &Self) -> Vec<KeyRange> {
+        let ([west, south, _], [east, north, _]) = (self.coordinates, upper.coordinates);
+        let sides = match self.crs.is_geographic() && west > east {
+            true => vec![(west, 180.0), (-180.0, east)],
+            false => vec![(west, east)],
+        };
+        let cells = |(west, east)| cells_over(self.crs, [[west, south], [east, north]]);
+        sides.into_iter().flat_map(cells).collect()
+    }
+
+    /// The index keys of the points within a distance.
+    pub(crate) fn keys_near(&self, distance: f64) -> Vec<KeyRange> {
+        // A distance is rounded, so the box is a little larger.
+        let ([x, y, z], distance) = (self.coordinates, distance * (1.0 + 1e-6));
+        let (mut reach, mut centres) = ([distance; 2], vec![x]);
+        if self.crs.is_geographic() {
+            // The other point may lie deeper, where a degree is shorter.
+            let depth = if self.crs == Crs::Wgs84 {
+                0.0
+            } else {
+                distance
+            };
+            let radius = EARTH_RADIUS_METRES + z - depth;
+            let angle = if radius > 0.0 {
+                (distance / radius).min(PI)
+            } else {
+                PI
+            };
+            let across = match y.abs() + angle.to_degrees() < 89.0 {
+                true => (angle.sin() / y.to_radians().cos()).asin(),
+                false => PI,
+            };
+            reach = [across, angle].map(|it| it.to_degrees() + 1e-9);
+            centres.extend((x.abs() + reach[0] >= 180.0).then(|| x - 360_f64.copysign(x)));
+        }
+        let corners = |x: f64| [-1.0, 1.0].map(|it| [x + it * reach[0], y + it * reach[1]]);
+        let cells = centres
+            .into_iter()
+            .flat_map(|x| cells_over(self.crs, corners(x)));
+        cells.collect()
     }
 
     pub(super) fn order(&self, other: &Self) -> Ordering {

@@ -77,6 +77,10 @@ fn each_shape_gets_its_operators() {
             "RelationshipIndexSeek RelationshipEnds",
         ),
         (
+            "UNWIND [1, 50] AS k MATCH ()-[r:KNOWS]->() WHERE k <= r.key < k + 9 RETURN r",
+            "Unwind RelationshipIndexSeek RelationshipEnds",
+        ),
+        (
             "MATCH (:Person {id: 1})-[:KNOWS*]->(b) RETURN DISTINCT b",
             "NodeIndexSeek BreadthFirstExpand Distinct",
         ),

@@ -1,7 +1,6 @@
 //! Cypher's values, analysers and scoring, for the indexes of the partitions.
 
 use std::collections::BTreeMap;
-use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
 use engram_api::memories::cypher_values::from_stored;
@@ -13,7 +12,6 @@ use engram_core::types::{Value as Stored, Values};
 use engram_cypher::fulltext::{Analyser, Corpus, Evaluator, TextQuery, positions_by_term};
 use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Similarity, VectorSettings};
 use engram_cypher::{Error, ErrorKind, Result, Value};
-use rustc_hash::FxBuildHasher;
 
 use crate::changes::vector_of;
 use crate::schema;
@@ -72,19 +70,19 @@ pub fn terms(analyser: Analyser, values: impl Iterator<Item = Value>) -> Option<
     (fields.iter().any(|it| !it.is_empty())).then_some(Content::Terms(fields))
 }
 
+pub fn term_of(index_key: u128) -> String {
+    format!("{index_key:032x}")
+}
+
 impl Language for Cypher {
     fn content(&self, method: &Method, values: Vec<Stored>) -> Option<Content> {
         let mut values = values.into_iter().map(from_stored);
         match method {
             Method::Vectors(method) => components(*method, &values.next()?).map(Content::Vector),
             Method::Texts(name) => terms(Analyser::named(name).ok()?, values),
-            // The hash may change with the release: no other one reads these checkpoints.
-            Method::Equality => {
-                let hash = FxBuildHasher.hash_one(values.next().filter(|it| !it.is_null())?);
-                Some(Content::Terms(vec![BTreeMap::from([(
-                    format!("{hash:x}"),
-                    Vec::new(),
-                )])]))
+            Method::Ordered => {
+                let term = term_of(values.next().filter(|it| !it.is_null())?.index_key());
+                Some(Content::Terms(vec![BTreeMap::from([(term, Vec::new())])]))
             }
         }
     }
@@ -98,8 +96,8 @@ impl Language for Cypher {
         let label = shape.labels.first().map_or("", String::as_str);
         schema::definitions(properties, |line| line.contains(label)).any(|it| {
             let dimension = match &shape.method {
-                Method::Equality => {
-                    return it.entity == EntityKind::Relationship
+                Method::Ordered => {
+                    return (it.entity == EntityKind::Relationship) == shape.is_on_edges
                         && has_all(&it.labels, &shape.labels)
                         && has_all(&it.properties, &shape.keys);
                 }

@@ -12,6 +12,7 @@
 mod copies;
 mod language;
 mod parts;
+pub mod ranges;
 mod searches;
 
 pub use self::copies::Indexes;

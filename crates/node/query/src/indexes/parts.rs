@@ -63,6 +63,17 @@ impl EngineStore {
         request: &Request,
         meter: Meter<'_>,
     ) -> Result<Vec<(usize, Answer)>> {
+        let answers = self.ask_unless(request, meter, |_| false)?;
+        answers.ok_or_else(|| self.unfit())
+    }
+
+    /// As [`Self::ask_indexes`], but `None` as soon as `gives_up` holds for the answer of a part.
+    pub(super) fn ask_unless(
+        &self,
+        request: &Request,
+        meter: Meter<'_>,
+        gives_up: fn(&Answer) -> bool,
+    ) -> Result<Option<Vec<(usize, Answer)>>> {
         let (mut open, mut answers) = (Vec::from_iter(0..self.snapshot().parts.len()), Vec::new());
         let mut received = vec![0; open.len()];
         loop {
@@ -72,6 +83,7 @@ impl EngineStore {
             {
                 must_pause &= answer == Answer::Waiting;
                 match &answer {
+                    _ if gives_up(&answer) => return Ok(None),
                     Answer::Progressed | Answer::Waiting => open.push(part),
                     Answer::TooLarge => {
                         return Err(self.link.fail(QueryFailure::IndexMemoryFull {
@@ -88,7 +100,7 @@ impl EngineStore {
                 }
             }
             if open.is_empty() {
-                return Ok(answers);
+                return Ok(Some(answers));
             }
             self.link.check_interrupt()?;
             meter(0)?;

@@ -1,4 +1,4 @@
-//! What statements ask of declared indexes: `db.index.*`, and relationships by the value of a property.
+//! What statements ask of declared indexes: `db.index.*`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_api::base::failure::QueryFailure;
-use engram_api::memories::cypher_values::to_stored;
 use engram_core::history::Subject;
 use engram_core::partition::declared::{
     Answer, Method, Probe, Request, Shape, Statistics, TextSearch, Version,
@@ -14,8 +13,7 @@ use engram_core::partition::declared::{
 use engram_cypher::fulltext::{Analyser, Evaluator, TextQuery};
 use engram_cypher::procedures::{Context, FieldType, Rows, Signature};
 use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, VECTOR_DIMENSION_MAX};
-use engram_cypher::store::Token;
-use engram_cypher::{Error, ErrorKind, List, Map, RelationshipId, Result, Store as _, Value};
+use engram_cypher::{Error, ErrorKind, List, Map, Result, Store as _, Value};
 
 use super::language::{Runs, components, method_of, shape_of, terms, vector_method};
 use super::parts::Located;
@@ -420,28 +418,4 @@ fn await_indexes(
         }
     }
     Ok(Rows::new())
-}
-
-impl EngineStore {
-    /// The relationships of a type that may have this value under a key, in the order of their keys.
-    pub(crate) fn indexed_relationships(
-        &self,
-        (kind, key): (Token, Token),
-        value: &Value,
-    ) -> Result<Vec<RelationshipId>> {
-        // No property holds a value that cannot be stored.
-        let Ok(value) = to_stored(value) else {
-            return Ok(Vec::new());
-        };
-        let shape = Shape {
-            scope: self.scope(),
-            is_on_edges: true,
-            labels: vec![self.name(kind)?.to_string()],
-            keys: vec![self.name(key)?.to_string()],
-            method: Method::Equality,
-        };
-        let request = self.index_request(shape, Vec::new(), Probe::Equal(value));
-        let candidates = self.candidates(&request, &|_| Ok(()))?.into_iter();
-        self.relationships_among(&Vec::from_iter(candidates.map(|it| it.1)))
-    }
 }

@@ -1,49 +1,181 @@
-//! Equality on what the attribute index cannot compare: times, lists, maps and fields. One scan serves all rows.
+//! What the attribute index cannot compare: times, points, lists, maps and fields. A declared index serves a lookup, or
+//! else one scan serves all rows.
+//!
+//! What must hold: the nodes are in the order of a scan, so that it does not matter which of them has answered.
 
-use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
+use engram_core::planted;
 use engram_core::transaction::{Lookup, ValueTest};
 use engram_core::value::Cell;
-use engram_cypher::store::{Columns as _, Nodes, Token};
+use engram_cypher::schema::EntityKind;
+use engram_cypher::store::{Columns as _, Nodes, Predicate, Selection, Test, Token};
 use engram_cypher::{NodeId, Result, Store as _, Value};
-use rustc_hash::FxBuildHasher;
 
 use super::EngineStore;
 use super::caches::is_node_field;
-use super::lookups::FIRST_PAGE_NODES;
+use super::lookups::{FIRST_PAGE_NODES, is_scan};
+use crate::indexes::ranges::Unready;
 
-/// The nodes that have a value under one key, by its hash.
-pub type Table = Arc<[(u64, NodeId)]>;
+/// From so many nodes, or relationships of the type, on, a lookup uses a declared index.
+pub const INDEXED_FROM: planted::Limit<u64> = planted::limit(1_024, 12);
+/// Taking an entity from an index costs about as much as scanning so many.
+const SCANNED_PER_HIT: u64 = 32;
+/// A table costs about as much as so many scans, or rounds to the indexes of other nodes.
+const LOOKUPS_BEFORE_TABLE: planted::Limit = planted::limit(8, 2);
+
+/// Entities that have a value under one key, ascending by its index key.
+pub type Table<T = NodeId> = Arc<[(u128, T)]>;
+
+/// The runs of a table in which a value may pass.
+pub fn runs_in<'t, T>(table: &'t [(u128, T)], test: &Test) -> Vec<&'t [(u128, T)]> {
+    let runs = test.key_ranges().into_iter().map(|keys| {
+        let rest = &table[table.partition_point(|it| it.0 < *keys.start())..];
+        &rest[..rest.partition_point(|it| it.0 <= *keys.end())]
+    });
+    runs.collect()
+}
+
+/// The most of so many entities for which a lookup beats a scan.
+pub fn few_of(count: u64) -> usize {
+    FIRST_PAGE_NODES
+        .get()
+        .max((count / SCANNED_PER_HIT) as usize)
+}
+
+/// What a statement knows of one of its scans.
+#[derive(Clone, Copy)]
+pub struct Scanned {
+    /// A short scan is in the order of its ids.
+    is_long: bool,
+    lookups: usize,
+}
 
 impl EngineStore {
+    /// At least the nodes of a selection for which the attribute index has only a scan. `None` if that is no worse.
+    pub(super) fn narrowed(
+        &self,
+        selection: &Selection,
+        lookup: &Lookup,
+    ) -> Result<Option<Vec<NodeId>>> {
+        let tests = selection.predicates.iter();
+        let equality = tests.clone().find(|it| it.test.values().is_some());
+        let range = || tests.clone().find(|it| !matches!(it.test, Test::IsNotNull));
+        let Some(predicate) =
+            (equality.or_else(range)).filter(|it| is_scan(lookup) && !is_node_field(it.key))
+        else {
+            return Ok(None);
+        };
+        let label = self.indexed_label(&selection.labels, predicate.key)?;
+        if equality.is_some() && label.is_none() {
+            return Ok(None);
+        }
+        let Scanned { is_long, lookups } = self.note_scan(selection, lookup)?;
+        if !is_long {
+            return Ok(None);
+        }
+        let is_repeated = lookups > LOOKUPS_BEFORE_TABLE.get();
+        if let Some(label) = label.filter(|_| !is_repeated || self.snapshot().is_local())
+            && let Some(found) = self.indexed_nodes(label, predicate)?
+        {
+            return Ok(Some(found));
+        }
+        // A table that does not fit into the caches would be built for each lookup.
+        if !is_repeated || self.caches.borrow().floods > 0 {
+            return Ok(None);
+        }
+        let table = self.table(&selection.labels, predicate.key)?;
+        let runs = runs_in(&table, &predicate.test);
+        let is_few = runs.iter().map(|it| it.len()).sum::<usize>() <= few_of(table.len() as u64);
+        Ok(is_few.then(|| self.in_hash_order(runs)))
+    }
+
+    fn note_scan(&self, selection: &Selection, lookup: &Lookup) -> Result<Scanned> {
+        let name = (
+            selection.labels.clone(),
+            lookup.property.as_ref().map(|it| it.0.clone()),
+        );
+        let known = self.caches.borrow().scanned.get(&name).copied();
+        let mut scanned = match known {
+            Some(scanned) => scanned,
+            None => {
+                let page =
+                    || (self.scan(lookup.clone(), name.0.clone())).take(FIRST_PAGE_NODES.get());
+                let first = self.unobserved(|| page().collect::<Result<Vec<_>>>())?;
+                Scanned {
+                    is_long: first.len() == FIRST_PAGE_NODES.get(),
+                    lookups: 0,
+                }
+            }
+        };
+        scanned.lookups += 1;
+        self.caches.borrow_mut().scanned.insert(name, scanned);
+        Ok(scanned)
+    }
+
+    /// The first of the labels for which an index of the key is declared. A pack would have to build it in memory.
+    fn indexed_label(&self, labels: &[Token], key: Token) -> Result<Option<Token>> {
+        if self.link.base().pack().is_some() || self.is_translated(key) {
+            return Ok(None);
+        }
+        let (schema, handles) = (self.usable_schema()?, self.handles.borrow());
+        let has_index = |it: &Token| {
+            schema.has_range_index(EntityKind::Node, handles.name(*it), handles.name(key))
+        };
+        Ok(labels.iter().copied().find(has_index))
+    }
+
+    fn indexed_nodes(
+        &self,
+        label: Token,
+        Predicate { key, test }: &Predicate,
+    ) -> Result<Option<Vec<NodeId>>> {
+        let mut lookup = self.lookup_of(&[label]);
+        let (count, index) = (self.count(lookup.clone())?, (EntityKind::Node, label, *key));
+        if count >= INDEXED_FROM.get()
+            && let Some(entries) =
+                self.index_entries(index, test, few_of(count), Unready::Skipped)?
+        {
+            // No replica can repeat the lookup, so any change of the property conflicts with it.
+            let mut keys = Vec::new();
+            lookup.property = Some((self.name(*key)?.to_string(), ValueTest::Exists));
+            lookup.push_keys(&mut keys);
+            self.observe_keys(keys);
+            let nodes = self
+                .entities(&entries)?
+                .into_iter()
+                .filter_map(|it| match it? {
+                    Value::Node(node) => Some(node),
+                    _ => None,
+                });
+            return Ok(Some(nodes.collect()));
+        }
+        Ok(None)
+    }
+
     /// At least the nodes with these labels that have one of the values, in the order of their hashes.
     pub(super) fn nodes_by_value(
         &self,
         labels: &[Token],
-        key: Token,
-        values: &[Value],
+        Predicate { key, test }: &Predicate,
     ) -> Result<Vec<NodeId>> {
         // A table pays only from the second lookup on.
-        if let (Some(_), [value]) = (&self.direct, values)
+        if let (Some(_), Some([value])) = (&self.direct, test.values())
             && self
                 .caches
                 .borrow_mut()
                 .searched
-                .insert((labels.to_vec(), key))
+                .insert((labels.to_vec(), *key))
         {
-            return self.search_column(labels, key, value);
+            return self.search_column(labels, *key, value);
         }
-        let (table, mut found) = (self.table(labels, key)?, Vec::new());
-        let mut hashes = Vec::from_iter(values.iter().map(|it| FxBuildHasher.hash_one(it)));
-        hashes.sort_unstable();
-        hashes.dedup();
-        for hash in hashes {
-            let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
-            found.extend(rest.take_while(|it| it.0 == hash).map(|it| it.1));
-        }
-        found.sort_by_key(|node| self.place_of(*node).1);
-        Ok(found)
+        Ok(self.in_hash_order(runs_in(&self.table(labels, *key)?, test)))
+    }
+
+    fn in_hash_order(&self, runs: Vec<&[(u128, NodeId)]>) -> Vec<NodeId> {
+        let mut nodes = Vec::from_iter(runs.into_iter().flatten().map(|it| it.1));
+        nodes.sort_by_cached_key(|node| self.place_of(*node).1);
+        nodes
     }
 
     fn search_column(&self, labels: &[Token], key: Token, value: &Value) -> Result<Vec<NodeId>> {
@@ -91,7 +223,7 @@ impl EngineStore {
         for node in self.nodes_with_key(labels, key)? {
             self.link.check_interrupt()?;
             let node = node?;
-            entries.push((FxBuildHasher.hash_one(self.property(node, key)?), node));
+            entries.push((self.property(node, key)?.index_key(), node));
         }
         entries.sort_by_key(|it| it.0);
         let table = Table::from(entries);

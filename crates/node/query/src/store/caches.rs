@@ -11,7 +11,7 @@ use engram_cypher::store::{Ends, ID_FIELD, NO_HANDLE, Neighbor, Token};
 use engram_cypher::{NodeId, RelationshipId, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::by_value::Table;
+use super::by_value::{Scanned, Table};
 use super::edge_lookups::{EdgeTable, StoredEdgeTable};
 use super::estimates::Sample;
 use super::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, WEIGHT};
@@ -422,6 +422,8 @@ pub struct Caches {
     pub narrow_scans: usize,
     /// The labels and keys whose column was searched for a value.
     pub searched: FxHashSet<(Vec<Token>, Token)>,
+    /// By labels and key.
+    pub scanned: FxHashMap<(Vec<Token>, Option<String>), Scanned>,
     pub schemas: super::schemas::Schemas,
     /// The memories whose ids the transaction has drawn.
     pub drawn: FxHashSet<MemoryHash>,

@@ -1,33 +1,31 @@
 //! Relationships by the value of a property: from a declared index, or else by a scan of their type. Either way the
 //! transaction has read only that value.
 
-use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
-use engram_api::memories::cypher_values::{from_stored, plain_scalar};
+use engram_api::memories::cypher_values::from_stored;
 use engram_core::history::Subject;
 use engram_core::partition::{GraphAnswer, GraphQuestion};
 use engram_core::planted;
 use engram_core::transaction::{KeyGroup, Observation, ValueTest};
 use engram_core::types::EdgeKey;
 use engram_core::value::Cell;
-use engram_cypher::store::{Columns, Direction, Expansion, Selection, Token, Way};
+use engram_cypher::schema::EntityKind;
+use engram_cypher::store::{Columns, Direction, Expansion, Selection, Test, Token, Way};
 use engram_cypher::{RelationshipId, Result, Store as _, Value};
-use rustc_hash::FxBuildHasher;
 
 use super::EngineStore;
+use super::by_value::{INDEXED_FROM, Table, few_of, runs_in};
 use super::caches::WEIGHT_TOKEN;
-use super::lookups::{FIRST_PAGE_NODES, passes};
+use super::lookups::{FIRST_PAGE_NODES, passes, value_test};
+use crate::indexes::ranges::Unready;
 
-/// From so many nodes, or relationships of the type, on, a lookup by a relationship's property uses an index.
-const INDEXED_FROM: planted::Limit<u64> = planted::limit(1_024, 12);
 /// The stored edges that a scan lists at a time.
 const PAGE_EDGES: planted::Limit = planted::limit(1_024, 4);
 
-/// The relationships of a type that have a value under one key, by its hash.
-pub type EdgeTable = Arc<[(u64, RelationshipId)]>;
-/// The same for stored edges, whose ends need not exist, with their parts.
-pub type StoredEdgeTable = Arc<[(u64, usize, EdgeKey)]>;
+pub type EdgeTable = Table<RelationshipId>;
+/// Stored edges, whose ends need not exist, with their parts.
+pub type StoredEdgeTable = Table<(usize, EdgeKey)>;
 
 impl EngineStore {
     /// Whether a lookup can be observed by the conflict key of its value.
@@ -39,32 +37,33 @@ impl EngineStore {
         &self,
         kind: Token,
         key: Token,
-        value: &Value,
+        test: &Test,
     ) -> Result<Vec<RelationshipId>> {
         let has_index = key != WEIGHT_TOKEN && !self.unindexed.borrow().contains(&(kind, key));
         let is_large = has_index && self.is_large(kind)?;
         if !self.observes_edge_values(key) {
-            if !is_large {
-                return self.scan_by_value((kind, key), value);
+            if is_large && let Some(found) = self.indexed_relationships((kind, key), test)? {
+                self.observe_everything();
+                return Ok(found);
             }
-            self.observe_everything();
-            return self.indexed_relationships((kind, key), value);
+            return self.scan_by_value((kind, key), test);
         }
-        let test = plain_scalar(value).map_or(ValueTest::Exists, |it| ValueTest::OneOf(vec![it]));
         let mut keys = Vec::new();
         let group = KeyGroup::edges(self.scope().as_deref(), Some(&*self.name(kind)?));
-        group.push_test(&self.name(key)?, &test, &mut keys);
+        group.push_test(&self.name(key)?, &value_test(test), &mut keys);
         self.observe_keys(keys);
         // Unlike a scan, an index also names the edges that lack an end.
-        if is_large || has_index && self.missing_ends_key(&[kind]).is_some() {
-            return self.indexed_relationships((kind, key), value);
+        if (is_large || has_index && self.missing_ends_key(&[kind]).is_some())
+            && let Some(found) = self.indexed_relationships((kind, key), test)?
+        {
+            return Ok(found);
         }
         // Without columns nothing tells whether such edges exist, so a scan from the nodes would conflict with any new node.
         if self.direct.is_none() {
-            return self.stored_by_value((kind, key), value);
+            return self.stored_by_value((kind, key), test);
         }
         self.observe_keys(Vec::from_iter(self.missing_ends_key(&[kind])));
-        let found = self.unobserved(|| self.scan_by_value((kind, key), value))?;
+        let found = self.unobserved(|| self.scan_by_value((kind, key), test))?;
         for relationship in &found {
             let ends = self.ends(*relationship)?;
             let [from, to] = [ends.start, ends.end].map(|it| self.place_of(it));
@@ -86,35 +85,68 @@ impl EngineStore {
         Ok(is_large)
     }
 
-    /// At least the relationships with the value.
-    fn scan_by_value(&self, name: (Token, Token), value: &Value) -> Result<Vec<RelationshipId>> {
-        // A table pays only from the second lookup on.
-        let is_first = self.caches.borrow_mut().searched_edges.insert(name);
-        if is_first
-            && self.direct.is_some()
-            && let Some(scalar) = plain_scalar(value)
-        {
-            return self.search_edge_column(name, &ValueTest::OneOf(vec![scalar]));
-        }
-        let (table, hash) = (self.edge_table(name)?, FxBuildHasher.hash_one(value));
-        let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
-        Ok(rest.take_while(|it| it.0 == hash).map(|it| it.1).collect())
+    /// Whether the index of a large type has few entries that pass.
+    pub(super) fn is_narrow(&self, (kind, key): (Token, Token), test: &Test) -> Result<bool> {
+        let (count, index) = (
+            self.estimate_all(Some(kind))?,
+            (EntityKind::Relationship, kind, key),
+        );
+        Ok(key != WEIGHT_TOKEN
+            && count >= INDEXED_FROM.get()
+            && (self.index_entries(index, test, few_of(count), Unready::Awaited)?).is_some())
     }
 
-    /// At least the relationships with the value. Observes the ends of each edge with it, also those that are missing.
-    fn stored_by_value(&self, name: (Token, Token), value: &Value) -> Result<Vec<RelationshipId>> {
-        let (table, hash) = (self.stored_edge_table(name)?, FxBuildHasher.hash_one(value));
-        let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
-        let edges = rest.take_while(|it| it.0 == hash);
-        let subjects = Vec::from_iter(edges.map(|it| (it.1, Subject::Edge(it.2.clone()))));
+    /// `None` for a range that is better scanned.
+    fn indexed_relationships(
+        &self,
+        (kind, key): (Token, Token),
+        test: &Test,
+    ) -> Result<Option<Vec<RelationshipId>>> {
+        let (most, unready) = match (test.values(), &self.direct) {
+            (Some(_), _) => (usize::MAX, Unready::Required),
+            (None, None) => (usize::MAX, Unready::Awaited),
+            (None, Some(_)) => (few_of(self.estimate_all(Some(kind))?), Unready::Awaited),
+        };
+        let entries =
+            self.index_entries((EntityKind::Relationship, kind, key), test, most, unready)?;
+        entries.map(|it| self.relationships_among(&it)).transpose()
+    }
+
+    /// At least the relationships that pass. Those of a range are in the order of the index.
+    fn scan_by_value(&self, name: (Token, Token), test: &Test) -> Result<Vec<RelationshipId>> {
+        // A table pays only from the second lookup on.
+        let is_first = self.caches.borrow_mut().searched_edges.insert(name);
+        let mut found = match value_test(test) {
+            plain if is_first && self.direct.is_some() && plain != ValueTest::Exists => {
+                self.search_edge_column(name, &plain)?
+            }
+            _ => {
+                let table = self.edge_table(name)?;
+                (runs_in(&table, test).into_iter().flatten())
+                    .map(|it| it.1)
+                    .collect()
+            }
+        };
+        if test.values().is_none() {
+            let keyed = found.iter().map(|it| Ok((self.key_of(*it)?.1, *it)));
+            let mut keyed = keyed.collect::<Result<Vec<_>>>()?;
+            keyed.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+            found = keyed.into_iter().map(|it| it.1).collect();
+        }
+        Ok(found)
+    }
+
+    /// At least the relationships that pass. Observes the ends of each such edge, also those that are missing.
+    fn stored_by_value(&self, name: (Token, Token), test: &Test) -> Result<Vec<RelationshipId>> {
+        let table = self.stored_edge_table(name)?;
+        let edges = runs_in(&table, test).into_iter().flatten();
+        let mut subjects = Vec::from_iter(edges.map(|(_, it)| (it.0, Subject::Edge(it.1.clone()))));
+        subjects.sort_by(|a, b| a.1.cmp(&b.1));
         self.relationships_among(&subjects)
     }
 
     /// The stored edges that the snapshot shows as relationships.
-    pub(crate) fn relationships_among(
-        &self,
-        edges: &[(usize, Subject)],
-    ) -> Result<Vec<RelationshipId>> {
+    fn relationships_among(&self, edges: &[(usize, Subject)]) -> Result<Vec<RelationshipId>> {
         let found = self.entities(edges)?.into_iter();
         let relationships = found.filter_map(|it| match it? {
             Value::Relationship(relationship) => Some(relationship),
@@ -128,7 +160,7 @@ impl EngineStore {
             return Ok(Arc::clone(table));
         }
         let (kind, key) = (self.name(name.0)?, self.name(name.1)?);
-        let mut entries: Vec<(u64, usize, EdgeKey)> = Vec::new();
+        let mut entries = Vec::new();
         let (parts, limit) = (self.snapshot().parts.len(), PAGE_EDGES.get());
         let mut pages: Vec<(usize, Option<EdgeKey>)> = (0..parts).map(|it| (it, None)).collect();
         while let Some((part, after)) = pages.pop() {
@@ -145,11 +177,11 @@ impl EngineStore {
             let records = self.fetch_edges(&edges)?;
             for ((_, edge), mut record) in edges.into_iter().zip(records) {
                 if let Some(value) = record.properties.remove(&*key) {
-                    entries.push((FxBuildHasher.hash_one(from_stored(value)), part, edge));
+                    entries.push((from_stored(value).index_key(), (part, edge)));
                 }
             }
         }
-        entries.sort_unstable_by(|a, b| (a.0, &a.2).cmp(&(b.0, &b.2)));
+        entries.sort_unstable_by_key(|it| it.0);
         let table = StoredEdgeTable::from(entries);
         {
             let mut caches = self.caches.borrow_mut();
@@ -196,7 +228,7 @@ impl EngineStore {
             for it in found.drain(..) {
                 let value = self.relationship_property(it.relationship, key)?;
                 if !value.is_null() {
-                    entries.push((FxBuildHasher.hash_one(&value), it.relationship));
+                    entries.push((value.index_key(), it.relationship));
                 }
             }
         }

@@ -49,7 +49,7 @@ fn text_after(prefix: &str) -> Option<Stored> {
 }
 
 /// Passes at least the values that pass the test.
-fn value_test(test: &Test) -> ValueTest {
+pub fn value_test(test: &Test) -> ValueTest {
     let keys = test.values().map(|values| values.iter().map(plain_scalar));
     match (keys.and_then(Iterator::collect), test) {
         (Some(keys), _) => ValueTest::OneOf(keys),
@@ -107,7 +107,7 @@ pub fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
     }
 }
 
-fn is_scan(lookup: &Lookup) -> bool {
+pub fn is_scan(lookup: &Lookup) -> bool {
     matches!(lookup.property, None | Some((_, ValueTest::Exists)))
 }
 
@@ -264,11 +264,14 @@ impl EngineStore {
             return Ok(Box::new(found.into_iter().map(Ok)));
         }
         let lookup = self.lookup(selection)?;
+        if let Some(found) = self.narrowed(selection, &lookup)? {
+            return Ok(Box::new(found.into_iter().map(Ok)));
+        }
         let (is_scan, is_narrowed) = (is_scan(&lookup), is_narrowed(selection, &lookup));
         let mut predicates = selection.predicates.iter();
-        match predicates.find_map(|it| Some((it.key, it.test.values()?))) {
-            Some((key, values)) if is_scan => {
-                let found = self.nodes_by_value(&selection.labels, key, values)?;
+        match predicates.find(|it| it.test.values().is_some()) {
+            Some(predicate) if is_scan => {
+                let found = self.nodes_by_value(&selection.labels, predicate)?;
                 Ok(Box::new(found.into_iter().map(Ok)))
             }
             // A short range that replaces an equality keeps the order of hashes, which a hash join has too.

@@ -38,8 +38,8 @@ use engram_core::transaction::{Numbering, element_id_of};
 use engram_cypher::schema::Schema;
 use engram_cypher::store::pushdown::Partitions;
 use engram_cypher::store::{
-    Columns, Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token,
-    Topology, Way, scan_names,
+    Columns, Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Test,
+    Token, Topology, Way, scan_names,
 };
 use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
 use rustc_hash::FxHashSet;
@@ -445,9 +445,14 @@ impl Store for EngineStore {
         &self,
         kind: Token,
         key: Token,
-        value: &Value,
+        test: &Test,
     ) -> Result<Vec<RelationshipId>> {
-        self.relationships_by_value(kind, key, value)
+        self.relationships_by_value(kind, key, test)
+    }
+
+    fn few_relationships_pass(&self, kind: Token, key: Token, test: &Test) -> Result<bool> {
+        let is_few = self.is_narrow((kind, key), test);
+        Ok(self.told(is_few.map(u64::from))? == 1)
     }
 
     fn accept_unindexed_lookup(&self, kind: Token, key: Token) -> bool {

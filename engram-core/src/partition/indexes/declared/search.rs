@@ -2,15 +2,15 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
 use super::run::{Run, term_key};
-use super::{Content, Language, Shape, Version, Work};
+use super::{Language, Shape, Version, Work};
 use crate::history::Subject;
 use crate::keys;
 use crate::keys::history::{Table, parse_edge_name};
-use crate::types::Value;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Request {
@@ -31,8 +31,8 @@ pub enum Probe {
     Build,
     /// The score is the negative distance, which may be approximate.
     Nearest(Vec<f32>),
-    /// At least the entries with this value.
-    Equal(Value),
+    /// The entries with a term in one of these disjoint ranges. If they exceed the limit, any of them.
+    Terms(Vec<RangeInclusive<String>>),
     Statistics(TextSearch),
     Matching(TextSearch, Statistics),
 }
@@ -161,7 +161,10 @@ impl Version {
             Probe::Nearest(query) => {
                 Some(index.nearest(query, request.limit, request.limit > page))
             }
-            Probe::Equal(value) => Some(index.equal(value, language)),
+            Probe::Terms(ranges) => {
+                let documents = ranges.iter().flat_map(|it| index.with_terms(it));
+                Some(documents.take(request.limit).map(|it| (it, 0.0)).collect())
+            }
             Probe::Statistics(search) => {
                 return language
                     .statistics(&index, search, work)
@@ -192,17 +195,20 @@ impl Version {
         scores
     }
 
-    fn equal(&self, value: &Value, language: &dyn Language) -> Vec<(u64, f64)> {
-        let Some(Content::Terms(fields)) =
-            language.content(&self.shape.method, vec![value.clone()])
-        else {
-            return Vec::new();
-        };
-        let found = fields
+    fn with_terms(&self, terms: &RangeInclusive<String>) -> impl Iterator<Item = u64> {
+        let (first, end) = (
+            term_key(0, terms.start()),
+            term_key(0, &format!("{}\0", terms.end())),
+        );
+        self.layers
             .iter()
-            .flatten()
-            .flat_map(|(term, _)| self.occurrences(0, term));
-        found.map(|it| (it.0, 0.0)).collect()
+            .enumerate()
+            .flat_map(move |(place, layer)| {
+                let terms = layer.run.seek(&first)..layer.run.seek(&end);
+                let postings = terms.flat_map(|at| layer.run.postings(at));
+                (postings.filter(|it| !layer.dead.contains(it.0)))
+                    .map(move |it| document(place, it.0))
+            })
     }
 
     fn best(&self, mut scores: Vec<(u64, f64)>, request: &Request, page: usize) -> Answer {

@@ -30,8 +30,8 @@ pub enum Method {
     Vectors(VectorMethod),
     /// With the name of the analyser.
     Texts(String),
-    /// Each value is one term.
-    Equality,
+    /// Each value is one term, and the terms are in the order of the values.
+    Ordered,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -45,9 +45,14 @@ pub(super) fn with_one_header(passage: &str) -> String {
     let line_ends = ['\n', '\r', '\x0b', '\x0c', '\u{85}', '\u{2028}', '\u{2029}'];
     for (number, line) in passage.split_inclusive(line_ends).enumerate() {
         let (indent, text) = line.split_at(line.len() - line.trim_start().len());
-        let ends_id = |(at, _): (usize, &str)| text[at + 1..].chars().take(1).all(char::is_whitespace);
+        let ends_id =
+            |(at, _): (usize, &str)| text[at + 1..].chars().take(1).all(char::is_whitespace);
         let is_header = text.starts_with('[') && text.match_indices(']').any(ends_id);
-        escaped.extend([indent, if number > 0 && is_header { "\\" } else { "" }, text]);
+        escaped.extend([
+            indent,
+            if number > 0 && is_header { "\\" } else { "" },
+            text,
+        ]);
     }
     escaped
 }

@@ -6,11 +6,9 @@ use super::{EdgeKind, Group, collect_choice};
 use crate::error::Result;
 use crate::plan::expression::{Expr, Name, Slot};
 use crate::plan::operator::{
-    Ends, Hop, Lookup, LookupKey, Op, Relation, Repeat, Scan, Seek, Shortest, Target,
-    VariableExpand,
+    Hop, Lookup, LookupKey, Op, Relation, Repeat, Scan, Seek, Shortest, Target, VariableExpand,
 };
 use crate::plan::{Planner, comma_separated};
-use crate::schema::{DefinitionKind, EntityKind};
 use crate::store::{Relevant, Token};
 
 impl Emitter<'_, '_> {
@@ -34,7 +32,7 @@ impl Emitter<'_, '_> {
             .find_map(|it| Some((it.clone(), node_lookup_key(&it.1)?)));
         let op = if let Some((fact, by)) = lookup {
             facts = vec![fact];
-            lookup_operator(&facts[0].1, by)
+            lookup_operator(&facts[0].1, by, None)
         } else {
             let labels = &self.pattern.nodes[node].labels;
             let mut scan = scan_operator(slot, labels, facts.iter().map(|it| &it.1));
@@ -82,75 +80,8 @@ impl Emitter<'_, '_> {
         Some(Relevant::Related(edge.types.clone()))
     }
 
-    /// An edge of the part whose relationship can be looked up, with its condition, the fact and the key.
-    pub fn relationship_seek(&self, part: &[usize]) -> Option<(usize, usize, Fact, LookupKey)> {
-        let is_equality = |it: &Fact| matches!(it.relation, Relation::Equals | Relation::In);
-        let has_start = part
-            .iter()
-            .any(|&it| self.is_bound(it) || self.usable_facts(it).any(|it| is_equality(it.1)));
-        let sources = &self.planner.sources;
-        let is_any = |&it: &usize| {
-            self.pattern.nodes[it].labels.is_empty() && self.usable_facts(it).next().is_none()
-        };
-        let avoids_scan = sources.writes && part.iter().all(is_any);
-        self.pending.iter().find_map(|&condition| {
-            let facts = self.pattern.conditions[condition].facts.iter();
-            let mut facts = facts.filter(|it| is_equality(it) && self.can_read(&it.value.reads));
-            facts.find_map(|fact| {
-                let number = self
-                    .pattern
-                    .edges
-                    .iter()
-                    .position(|it| it.slot == fact.slot)?;
-                let edge = &self.pattern.edges[number];
-                let by = match (fact.attribute, &edge.types[..]) {
-                    _ if !matches!(edge.kind, EdgeKind::Single) || !part.contains(&edge.left) => {
-                        None
-                    }
-                    (Attribute::Entity, _) => Some(LookupKey::Relationship),
-                    (Attribute::ElementId, _) => Some(LookupKey::RelationshipElementId),
-                    (Attribute::Property(key), &[kind]) if !has_start => {
-                        let is_indexed = self.planner.is_indexed(kind, key).unwrap_or(false);
-                        (is_indexed
-                            || avoids_scan && sources.graph.accept_unindexed_lookup(kind, key))
-                        .then_some(LookupKey::RelationshipProperty { kind, key })
-                    }
-                    _ => None,
-                };
-                Some((number, condition, fact.clone(), by?))
-            })
-        })
-    }
-
-    /// Starts the part from a relationship, if one can be looked up.
-    pub fn seek_relationship(&mut self, part: &[usize]) -> Result<bool> {
-        let Some((number, condition, fact, by)) = self.relationship_seek(part) else {
-            return Ok(false);
-        };
-        self.planner.may_wait |= matches!(by, LookupKey::RelationshipProperty { .. });
-        self.pattern.conditions[condition].is_served = true;
-        let text = self.pattern.conditions[condition].text;
-        self.planner
-            .push(lookup_operator(&fact, by), |it| it.describe(text));
-        let edge = &self.pattern.edges[number];
-        let (left, right, span) = (edge.left, edge.right, edge.span);
-        let op = Op::Ends(Ends {
-            relationship: fact.slot,
-            direction: edge.direction,
-            types: edge.types.clone(),
-            distinct_from: self.overlapping(number),
-            left: self.target(left),
-            right: self.target(right),
-        });
-        self.planner.push(op, |it| it.source(span));
-        self.pattern.edges[number].kind = EdgeKind::Done;
-        self.filled.insert(fact.slot);
-        self.expanded.push(number);
-        Ok(true)
-    }
-
     /// The node counts as bound afterwards.
-    fn target(&mut self, node: usize) -> Target {
+    pub fn target(&mut self, node: usize) -> Target {
         let slot = self.pattern.nodes[node].slot;
         if self.filled.insert(slot) {
             Target::Bind(slot)
@@ -323,19 +254,6 @@ impl Planner<'_> {
             variables,
         })
     }
-
-    /// Whether the schema declares an index or a constraint that begins with this property of a relationship type.
-    fn is_indexed(&self, kind: Token, key: Token) -> Result<bool> {
-        let graph = self.sources.graph;
-        let (kind, key) = (graph.name(kind)?, graph.name(key)?);
-        let schema = graph.usable_schema()?;
-        Ok(schema.on(EntityKind::Relationship, &kind).any(|it| {
-            matches!(
-                it.kind,
-                DefinitionKind::RangeIndex | DefinitionKind::UniqueConstraint
-            ) && it.properties.first() == Some(&key)
-        }))
-    }
 }
 
 fn node_lookup_key(fact: &Fact) -> Option<LookupKey> {
@@ -347,12 +265,13 @@ fn node_lookup_key(fact: &Fact) -> Option<LookupKey> {
     }
 }
 
-fn lookup_operator(fact: &Fact, by: LookupKey) -> Op {
+pub(super) fn lookup_operator(fact: &Fact, by: LookupKey, bound: Option<&Fact>) -> Op {
     Op::Lookup(Lookup {
         slot: fact.slot,
         by,
+        relation: fact.relation,
         value: fact.value.expr.clone(),
-        is_list: fact.relation == Relation::In,
+        bound: bound.map(|it| (it.relation, it.value.expr.clone())),
     })
 }
 

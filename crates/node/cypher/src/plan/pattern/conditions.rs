@@ -115,7 +115,7 @@ impl Term {
     }
 }
 
-fn fact(subject: &Term, relation: Relation, value: &Term) -> Option<Fact> {
+pub(super) fn fact(subject: &Term, relation: Relation, value: &Term) -> Option<Fact> {
     let (slot, attribute) = subject.attribute()?;
     let is_served = matches!(attribute, Attribute::Property(_))
         || matches!(relation, Relation::Equals | Relation::In);
@@ -179,7 +179,7 @@ impl Pattern {
 }
 
 impl<'q> Planner<'q> {
-    fn compiled(&mut self, expr: &'q ast::Expr) -> Result<Term> {
+    pub(super) fn compiled(&mut self, expr: &'q ast::Expr) -> Result<Term> {
         self.term(|it| it.expression(expr))
     }
 
@@ -249,12 +249,16 @@ impl<'q> Planner<'q> {
                 .iter()
                 .try_for_each(|it| self.add_conjuncts(conditions, it)),
             ExprKind::Comparison(first, rest) if !analysis::is_random(expr) => {
-                let (mut left, mut start) = (self.compiled(first)?, first.span);
+                let (mut left, mut start) = (self.compiled(first)?, &**first);
                 for (op, operand) in rest {
                     let right = self.compiled(operand)?;
-                    let text = Text::Source(start.to(operand.span));
-                    conditions.push(Condition::comparison(left, *op, right.clone(), text));
-                    (left, start) = (right, operand.span);
+                    let text = Text::Source(start.span.to(operand.span));
+                    let mut condition = Condition::comparison(left, *op, right.clone(), text);
+                    condition
+                        .facts
+                        .extend(self.distance_facts(start, *op, operand)?);
+                    conditions.push(condition);
+                    (left, start) = (right, operand);
                 }
                 Ok(())
             }
@@ -290,7 +294,7 @@ impl<'q> Planner<'q> {
                         }
                         label_facts(&term, &reads)
                     }
-                    _ => Vec::new(),
+                    _ => Vec::from_iter(self.box_fact(expr)?),
                 };
                 Ok(Condition::new(term, facts, text).with_label_branches())
             }

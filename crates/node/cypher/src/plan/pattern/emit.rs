@@ -295,7 +295,10 @@ impl Emitter<'_, '_> {
 
     /// Matches a part once and joins it with every row, where that beats matching it for each row.
     fn join(&mut self, part: &[usize], order: &Order) -> Result<bool> {
-        if self.planner.frame.plan.is_empty() || !self.is_independent(part, order) {
+        if self.planner.frame.plan.is_empty()
+            || !self.is_independent(part, order)
+            || self.relationship_seek(part)?.is_some()
+        {
             return Ok(false);
         }
         let keys = self.join_keys(part);
@@ -344,7 +347,6 @@ impl Emitter<'_, '_> {
         !seeks_by_row
             && part.iter().all(|&it| !self.is_bound(it))
             && edges.all(|&it| self.pattern.edges[it].reads.is_empty())
-            && self.relationship_seek(part).is_none()
     }
 
     /// The equalities between the part and the row: the part's side, the row's side and the text.

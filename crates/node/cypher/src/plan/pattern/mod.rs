@@ -11,7 +11,9 @@ mod alternatives;
 mod conditions;
 mod emit;
 mod order;
+mod relationship_seek;
 mod select;
+mod spatial;
 mod statistics;
 
 use rustc_hash::FxHashMap;

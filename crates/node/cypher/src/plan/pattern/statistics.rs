@@ -498,7 +498,7 @@ fn fact_selectivity(
     Ok((rows / count).min(1.0))
 }
 
-fn constant_test(fact: &Fact) -> Option<Test> {
+pub(super) fn constant_test(fact: &Fact) -> Option<Test> {
     let Expr::Constant(value) = &fact.value.expr else {
         return None;
     };

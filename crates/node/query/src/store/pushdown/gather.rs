@@ -109,6 +109,9 @@ impl EngineStore {
             return Ok(None);
         }
         let lookup = self.lookup(selection)?;
+        if self.narrowed(selection, &lookup)?.is_some() {
+            return Ok(None);
+        }
         let size = self.estimate_matches(lookup.clone())?;
         if job.writes && size <= LISTED_WRITE_SEEDS_MAX.get() && self.can_observe(size) {
             return Ok(None);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use engram_cypher::schema::Schema;
 use engram_cypher::store::pushdown::{Reach, Wants};
 use engram_cypher::store::{
-    Columns, Direction, Ends, Expansion, Identity, Neighbor, Nodes, Selection, Token, Way,
+    Columns, Direction, Ends, Expansion, Identity, Neighbor, Nodes, Selection, Test, Token, Way,
 };
 use engram_cypher::{NodeId, RelationshipId, Result, Store, Value};
 
@@ -126,6 +126,10 @@ impl Store for PartStore<'_> {
 
     fn estimate_incident(&self, _: Token, _: Direction, _: Token) -> Result<Option<u64>> {
         self.next_estimate().map(Some)
+    }
+
+    fn few_relationships_pass(&self, _: Token, _: Token, _: &Test) -> Result<bool> {
+        Ok(self.next_estimate()? == 1)
     }
 
     fn has_label(&self, node: NodeId, label: Token) -> Result<bool> {
