@@ -4,7 +4,7 @@ use super::table::Table;
 use super::{Executor, Flow, too_deep};
 use crate::error::Result;
 use crate::options::Options;
-use crate::plan::ignores_graph;
+use crate::plan::rules::ignores_graph;
 use crate::procedures::Signature;
 use crate::statement::Prepared;
 use crate::transaction::Graph;

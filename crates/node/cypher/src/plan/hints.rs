@@ -4,10 +4,10 @@
 
 use rustc_hash::FxHashMap;
 
-use super::counting::demanded_labels;
 use super::expression::{Expr, Labels, MapSelector, Name, Slot, Subquery, SubqueryResult};
 use super::fragments::Fragment;
 use super::operator::{Branch, Hop, Op, Operator, Target, VariableExpand};
+use super::rules::demanded_labels;
 use super::walk::{Use, walk};
 use crate::store::Token;
 use crate::store::pushdown::{Reach, WantedHop, Wants};

@@ -3,10 +3,8 @@
 //! A plan is made for each execution, because it holds the store's tokens and the values of parameters, and follows the
 //! store's estimates. The planner relies on `check` for scopes and types.
 
-mod batches;
 mod clauses;
 mod compile;
-pub(crate) mod counting;
 mod explain;
 pub(crate) mod expression;
 pub(crate) mod fragments;
@@ -16,6 +14,7 @@ pub(crate) mod operator;
 mod pattern;
 pub(crate) mod point;
 mod projection;
+pub(crate) mod rules;
 mod subqueries;
 mod updates;
 mod walk;
@@ -25,7 +24,6 @@ use std::sync::Arc;
 use engram_types::planted;
 use rustc_hash::FxHashMap;
 
-pub(crate) use self::batches::ignores_graph;
 pub(crate) use self::explain::explain;
 use self::expression::{Expr, Slot, Subquery};
 use self::operator::{CsvOrigin, Op, Operator, PathParts, Plan, Prefetch};
@@ -188,7 +186,7 @@ impl<'q> Planner<'q> {
     }
 
     fn finish(mut self, columns: &[(&str, Slot)]) -> Program {
-        batches::stream_if_possible(&mut self.frame.plan);
+        rules::rewrite_plan(&mut self.frame.plan);
         let mut is_read: Vec<bool> = self.slots.iter().map(|it| it.is_read).collect();
         for &(_, slot) in columns {
             is_read[slot] = true;

@@ -4,6 +4,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::expression::{Expr, Slot};
 use super::operator::{Aggregate, AggregateCall, Op, Sort, Window};
+use super::rules::{self, Aggregating};
 use super::{Columns, Planner, Substitution, Term, comma_separated, unsupported};
 use crate::error::Result;
 use crate::functions::{self, Kind};
@@ -171,7 +172,7 @@ impl<'q> Planner<'q> {
             .flat_map(|it| it.reads.iter().chain([&it.slot]));
         self.push_aggregate(
             Aggregate { keys, calls },
-            &Vec::from_iter(read.copied()),
+            read.copied().collect(),
             projection,
         );
         self.substitutions.pop();
@@ -204,21 +205,22 @@ impl<'q> Planner<'q> {
     fn push_aggregate(
         &mut self,
         aggregate: Aggregate,
-        read: &[Slot],
+        read: Vec<Slot>,
         projection: &ast::Projection,
     ) {
         let rows = match aggregate.keys.len() {
             0 => 1.0,
             _ => self.frame.rows.sqrt().max(self.frame.rows / 10.0),
         };
-        let (op, replaced) = match projection
-            .items
-            .iter()
-            .any(|it| analysis::is_random(&it.expr))
-        {
-            true => (Op::Aggregate(aggregate), Vec::new()),
-            false => self.aggregation(aggregate, read),
+        let mut aggregating = Aggregating {
+            op: Op::Aggregate(aggregate),
+            read,
+            replaced: Vec::new(),
         };
+        if !(projection.items.iter()).any(|it| analysis::is_random(&it.expr)) {
+            rules::rewrite_aggregation(self, &mut aggregating);
+        }
+        let Aggregating { op, replaced, .. } = aggregating;
         self.frame.rows = rows;
         self.push(op, |it| {
             let items = comma_separated(

@@ -5,9 +5,9 @@ use engram_types::value::Cell;
 
 use super::{BATCH_ROWS, Batch, Column};
 use crate::execute::Executor;
-use crate::plan::counting::demanded_labels;
 use crate::plan::expression::{Expr, Subquery, SubqueryResult};
 use crate::plan::operator::{Op, Operator, Target};
+use crate::plan::rules::demanded_labels;
 use crate::store::{Expansion, NO_HANDLE, Token, Way};
 
 /// A batch with a larger hub goes row by row, where its list is charged, and a subquery may stop early or seek.

@@ -2,9 +2,9 @@
 //!
 //! A commit moves the store to a later state, so no operator that reads the graph may be running beside it.
 
-use super::expression::Expr;
-use super::operator::{Op, Operator, Plan};
-use super::walk::{Use, walk};
+use crate::plan::expression::Expr;
+use crate::plan::operator::{Op, Operator, Plan};
+use crate::plan::walk::{Use, walk};
 
 /// Whether these operators work on values alone, given rows without nodes and relationships.
 pub(crate) fn ignores_graph(operators: &[Operator]) -> bool {
@@ -35,7 +35,7 @@ fn works_on_values(op: &Op) -> bool {
 }
 
 /// Removes the barriers around the first `IN TRANSACTIONS` of a plan, where that changes no answer.
-pub(super) fn stream_if_possible(plan: &mut Plan) {
+pub(super) fn apply(plan: &mut Plan) {
     let Some(at) = plan.iter().position(|it| matches!(it.op, Op::Batches(_))) else {
         return;
     };

@@ -1,0 +1,36 @@
+//! The rewrite rules, one in each file. The planner applies them in the order of this file.
+//!
+//! What must hold: a rule changes no row, and adds no error. It may change the order of rows that no `ORDER BY` fixes,
+//! and it may spare a row on which an expression would have failed.
+
+mod count_branches;
+mod count_nodes;
+mod count_rows;
+mod stream_batches;
+
+pub(crate) use self::count_branches::demanded_labels;
+pub(crate) use self::count_nodes::scanned_label;
+pub(crate) use self::stream_batches::ignores_graph;
+use super::Planner;
+use super::expression::Slot;
+use super::operator::{Op, Plan};
+
+/// An aggregation without random keys, which is about to end the plan.
+pub(super) struct Aggregating {
+    pub op: Op,
+    /// The slots that its keys read.
+    pub read: Vec<Slot>,
+    /// The details of the operators that it has taken from the plan.
+    pub replaced: Vec<String>,
+}
+
+pub(super) fn rewrite_aggregation(planner: &mut Planner<'_>, aggregating: &mut Aggregating) {
+    for rule in [count_rows::apply, count_nodes::apply, count_branches::apply] {
+        rule(planner, aggregating);
+    }
+}
+
+/// For the finished plan of a statement.
+pub(super) fn rewrite_plan(plan: &mut Plan) {
+    stream_batches::apply(plan);
+}
