@@ -191,7 +191,12 @@ impl Prepared {
     pub(crate) fn plan_nested(&self, graph: &Graph<'_>, options: &Options<'_>) -> Result<Program> {
         match &self.statement.body {
             Body::Query(query) if self.statement.mode == Mode::Run && self.database().is_none() => {
-                plan::plan_query(query, self.sources(graph, options))
+                let sources = Sources {
+                    follows_deletion: graph.counters.nodes_deleted > 0
+                        || graph.counters.relationships_deleted > 0,
+                    ..self.sources(graph, options)
+                };
+                plan::plan_query(query, sources)
             }
             _ => Err(Error::new(
                 ErrorKind::Semantic,
@@ -210,6 +215,8 @@ impl Prepared {
             text: &self.text,
             writes: self.would_write(),
             mode: self.statement.mode,
+            now_unix_nanos: options.now_unix_nanos,
+            follows_deletion: false,
         }
     }
 

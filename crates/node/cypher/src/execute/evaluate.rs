@@ -62,6 +62,7 @@ impl Executor<'_> {
             | Expr::HasLabels(..)
             | Expr::IsTyped(..)
             | Expr::Quantified(..)
+            | Expr::Lenient(_)
             | Expr::IsNode(_)
             | Expr::Disjoint(..) => self.test(expr).map(Value::from),
         }
@@ -79,6 +80,10 @@ impl Executor<'_> {
             Expr::Predicate(op, left, right, set) => self.predicate(*op, left, right, *set),
             Expr::IsTyped(it, types) => self.is_typed(it, types),
             Expr::Quantified(quantifier, iteration) => self.quantified(*quantifier, iteration),
+            Expr::Lenient(it) => match self.test(it) {
+                Err(error) if error.is_due_to_values() => Ok(Some(true)),
+                truth => truth,
+            },
             Expr::IsNode(slot) => (self.node_in(*slot))
                 .map(|it| it.map(|it| !self.graph.is_deleted(Entity::Node(it)))),
             Expr::Disjoint(a, b) => Ok(Some(self.are_disjoint(*a, *b))),
@@ -265,7 +270,7 @@ impl Executor<'_> {
 }
 
 #[inline]
-pub(super) fn calculate(
+pub(crate) fn calculate(
     left: Value,
     op: ArithmeticOp,
     right: Value,
@@ -283,7 +288,7 @@ pub(super) fn calculate(
 }
 
 #[inline]
-pub(super) fn compare(left: &Value, op: ComparisonOp, right: &Value) -> Option<bool> {
+pub(crate) fn compare(left: &Value, op: ComparisonOp, right: &Value) -> Option<bool> {
     match op {
         ComparisonOp::Equal => left.equals(right),
         ComparisonOp::NotEqual => left.equals(right).map(|it| !it),

@@ -35,6 +35,7 @@ use rustc_hash::FxHashMap;
 use self::batch::Consumer;
 pub use self::batch::share_small_scans;
 pub(crate) use self::commands::run_command;
+pub(crate) use self::evaluate::{calculate, compare};
 pub(crate) use self::inner::Caller;
 use self::lists::MemberSet;
 use self::output::Results;

@@ -7,7 +7,7 @@ use crate::error::Result;
 use crate::procedures::{Procedure, Signature, listing_columns};
 use crate::syntax::analysis;
 use crate::syntax::ast::{self, Clause, ClauseKind, Selector};
-use crate::value::Value;
+use crate::value::{Types, Value};
 
 /// The estimated length of a list that is not known yet, and the estimated rows of a procedure.
 pub(super) const UNKNOWN_LENGTH: f64 = 10.0;
@@ -34,7 +34,7 @@ impl<'q> Planner<'q> {
                 self.frame.clause_inputs = self.live_slots(self.slots.len())?;
             }
             let end = at + planned_together(&clauses[at..]);
-            columns = self.clause(&clauses[at..end], ignored[end - 1])?;
+            columns = self.clause(&clauses[at..end], &clauses[end..], ignored[end - 1])?;
             at = end;
         }
         match (clauses.first(), clauses.last().map(|it| &it.kind)) {
@@ -54,15 +54,20 @@ impl<'q> Planner<'q> {
         }
     }
 
-    /// Plans one clause, or several that [`planned_together`] has joined.
-    fn clause(&mut self, run: &'q [Clause], ignores_duplicates: bool) -> Result<Columns<'q>> {
+    /// Plans one clause, or several that [`planned_together`] has joined. `later` are the clauses after them.
+    fn clause(
+        &mut self,
+        run: &'q [Clause],
+        later: &'q [Clause],
+        ignores_duplicates: bool,
+    ) -> Result<Columns<'q>> {
         let clause = &run[0];
         match &clause.kind {
             ClauseKind::With(projection) => self.projection(projection).map(drop),
             ClauseKind::Return(projection) => return self.projection(projection),
             ClauseKind::Call(call) => return self.call(call),
             ClauseKind::Match(it) if it.optional => self.optional_match(run, ignores_duplicates),
-            ClauseKind::Match(_) => self.matches(run, ignores_duplicates),
+            ClauseKind::Match(_) => self.matches(run, later, ignores_duplicates),
             ClauseKind::Unwind(unwind) => self.unwind(&unwind.list, &unwind.variable),
             ClauseKind::LoadCsv(load) => self.load_csv(load),
             ClauseKind::Finish => Ok(()),
@@ -80,7 +85,7 @@ impl<'q> Planner<'q> {
 
     fn optional_match(&mut self, run: &'q [Clause], ignores_duplicates: bool) -> Result<()> {
         let first = self.slots.len();
-        let (plan, rows, ()) = self.nested(|it| it.matches(run, ignores_duplicates))?;
+        let (plan, rows, ()) = self.nested(|it| it.matches(run, &[], ignores_duplicates))?;
         self.push_optional(plan, rows, first)
     }
 
@@ -106,6 +111,10 @@ impl<'q> Planner<'q> {
             _ => UNKNOWN_LENGTH,
         });
         let slot = self.declare(&variable.text);
+        if let Expr::Constant(Value::List(items)) = &compiled {
+            let types = items.iter().map(Types::of);
+            self.typed(slot, types.fold(Types::NONE, Types::or));
+        }
         self.push(Op::Unwind(compiled, slot), |it| {
             format!("{} AS {}", it.source(list.span), variable.text)
         });
@@ -151,6 +160,7 @@ impl<'q> Planner<'q> {
         self.may_wait = true;
         if signature.writes {
             self.begin_write()?;
+            self.follows_deletion = true;
         }
         if !call.optional {
             return self.call_procedure(call, signature);

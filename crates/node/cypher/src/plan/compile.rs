@@ -18,7 +18,7 @@ impl<'q> Planner<'q> {
         match &expr.kind {
             ExprKind::Literal(literal) => Ok(Expr::Constant(literal_value(literal))),
             ExprKind::Parameter(name) => self.parameter(name),
-            ExprKind::Variable(name) => self.variable(name).map(Expr::Slot),
+            ExprKind::Variable(name) => self.variable_or_alias(name),
             ExprKind::List(items) => self.list(items),
             ExprKind::Map(entries) => self.map(entries),
             ExprKind::MapProjection(target, selectors) => self.map_projection(target, selectors),
@@ -48,6 +48,17 @@ impl<'q> Planner<'q> {
             ExprKind::ShortestPath(pattern) => self.shortest_path_expression(pattern),
             ExprKind::PatternComprehension(it) => self.pattern_comprehension(it),
             ExprKind::Subquery(kind, query) => self.subquery_expression(*kind, query),
+        }
+    }
+
+    fn variable_or_alias(&mut self, name: &str) -> Result<Expr> {
+        let alias = self.property_aliases.iter().find(|it| it.name == name);
+        match alias.and_then(|it| Some((it.slot, it.key?))) {
+            Some((slot, key)) if !self.scope.variables.contains_key(name) => {
+                let target = Box::new(Expr::Slot(self.read(slot)));
+                Ok(Expr::Property(target, self.key(key)?))
+            }
+            _ => self.variable(name).map(Expr::Slot),
         }
     }
 

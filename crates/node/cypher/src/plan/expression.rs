@@ -42,6 +42,8 @@ pub(crate) enum Expr {
     Quantified(Quantifier, Box<Iteration>),
     Reduce(Box<Reduce>),
     Subquery(Arc<Subquery>),
+    /// A predicate that is true where it would fail. A later operator tests it again.
+    Lenient(Box<Expr>),
     /// Whether the slot holds a node that exists.
     IsNode(Slot),
     /// Whether two slots, each with a relationship or a list of them, have none in common.

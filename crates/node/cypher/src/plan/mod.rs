@@ -3,6 +3,7 @@
 //! A plan is made for each execution, because it holds the store's tokens and the values of parameters, and follows the
 //! store's estimates. The planner relies on `check` for scopes and types.
 
+mod certainty;
 mod clauses;
 mod compile;
 mod explain;
@@ -22,7 +23,7 @@ mod walk;
 use std::sync::Arc;
 
 use engram_types::planted;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 pub(crate) use self::explain::explain;
 use self::expression::{Expr, Slot, Subquery};
@@ -31,8 +32,8 @@ use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::procedures::Signature;
 use crate::store::{Store, Token};
-use crate::syntax::ast;
-use crate::value::{Map, Value};
+use crate::syntax::{analysis, ast};
+use crate::value::{Map, Types, Value};
 
 /// Operators that run between two [`Op::Eager`], those of nested plans included. Each takes some of the stack, so the
 /// planner ends a longer run with an `Eager`.
@@ -64,6 +65,9 @@ pub(crate) struct Sources<'q> {
     pub text: &'q str,
     pub mode: ast::Mode,
     pub writes: bool,
+    pub now_unix_nanos: i128,
+    /// Whether it runs within a statement that has deleted something.
+    pub follows_deletion: bool,
 }
 
 pub(crate) fn plan_query<'q>(query: &'q ast::Query, sources: Sources<'q>) -> Result<Program> {
@@ -94,6 +98,8 @@ struct SlotInfo<'q> {
     /// Empty for a slot that no variable names.
     name: &'q str,
     is_read: bool,
+    /// What it can hold, besides null.
+    types: Types,
     /// The labels that the node had, or probably had, when it was matched. They serve estimates only.
     labels: Vec<Token>,
 }
@@ -147,6 +153,12 @@ struct Planner<'q> {
     substitutions: Vec<FxHashMap<&'q ast::Expr, Substitution<'q>>>,
     /// Single places in the syntax tree whose value is in a slot.
     pinned: Vec<(&'q ast::Expr, Slot)>,
+    /// Variables that name a property, while a condition of a later clause is compiled.
+    property_aliases: Vec<rules::Alias<'q>>,
+    /// The conditions that an earlier `MATCH` has taken over.
+    moved_conditions: FxHashSet<*const ast::Expr>,
+    /// Whether an earlier clause may have deleted something.
+    follows_deletion: bool,
     /// Every read of a slot so far, from which [`Planner::term`] takes an expression's share.
     reads: Vec<Slot>,
     random_calls: usize,
@@ -175,6 +187,9 @@ impl<'q> Planner<'q> {
             write_count: 0,
             substitutions: Vec::new(),
             pinned: Vec::new(),
+            property_aliases: Vec::new(),
+            moved_conditions: FxHashSet::default(),
+            follows_deletion: sources.follows_deletion,
             reads: Vec::new(),
             random_calls: 0,
             may_wait: false,
@@ -213,9 +228,22 @@ impl<'q> Planner<'q> {
         self.slots.push(SlotInfo {
             name,
             is_read: false,
+            types: Types::ANY,
             labels: Vec::new(),
         });
         self.slots.len() - 1
+    }
+
+    fn typed(&mut self, slot: Slot, types: Types) -> Slot {
+        self.slots[slot].types = types;
+        slot
+    }
+
+    /// The operands of `AND` in a `WHERE` that no earlier `MATCH` has taken over.
+    fn remaining_conjuncts(&self, predicate: &'q ast::Expr) -> Vec<&'q ast::Expr> {
+        let mut all = analysis::conjuncts(predicate);
+        all.retain(|it| !self.moved_conditions.contains(&std::ptr::from_ref(*it)));
+        all
     }
 
     fn declare(&mut self, name: &'q str) -> Slot {

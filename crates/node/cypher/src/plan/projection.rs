@@ -10,8 +10,8 @@ use crate::error::Result;
 use crate::functions::{self, Kind};
 
 use crate::syntax::analysis;
-use crate::syntax::ast::{self, ExprKind};
-use crate::value::Value;
+use crate::syntax::ast::{self, ExprKind, LogicalOp};
+use crate::value::{Types, Value};
 
 /// A column and what fills it.
 struct Item<'q> {
@@ -47,20 +47,37 @@ impl<'q> Planner<'q> {
         }
         self.scope.variables.extend(columns.iter().copied());
         let predicate = projection.predicate.as_ref();
-        let filter = predicate
-            .map(|expr| self.term(|it| it.expression(expr)))
-            .transpose()?;
+        let conjuncts = predicate
+            .map(|it| self.remaining_conjuncts(it))
+            .unwrap_or_default();
+        let filter = predicate.filter(|_| !conjuncts.is_empty());
+        let filter = filter.map(|whole| self.term(|it| it.conjunction(whole, &conjuncts)));
+        let filter = filter.transpose()?;
         self.order_and_window(projection, &mut items, filter.as_ref())?;
         self.project(&mut items, |_| true);
-        if let Some((filter, source)) = filter.zip(predicate) {
+        if let Some(filter) = filter {
             let op = Op::Filter(vec![self.place(filter)]);
             self.scale_rows(0.5);
-            self.push(op, |it| it.source(source.span));
+            self.push(op, |it| {
+                Vec::from_iter(conjuncts.iter().map(|expr| it.source(expr.span))).join(" AND ")
+            });
         }
         self.substitutions.pop();
         let imported = self.scope.imported.iter().copied();
         self.scope.variables = imported.chain(columns.iter().copied()).collect();
         Ok(columns)
+    }
+
+    /// Compiles what remains of a `WHERE`. While it is whole, parts of it may be read from columns.
+    fn conjunction(&mut self, whole: &'q ast::Expr, remaining: &[&'q ast::Expr]) -> Result<Expr> {
+        if remaining.len() == analysis::conjuncts(whole).len() {
+            return self.expression(whole);
+        }
+        let operands = remaining.iter().map(|it| self.expression(it));
+        Ok(Expr::Logical(
+            LogicalOp::And,
+            operands.collect::<Result<_>>()?,
+        ))
     }
 
     /// The columns of `*`. Imported variables are not among them; they stay visible anyway.
@@ -94,7 +111,10 @@ impl<'q> Planner<'q> {
         let source = (!term.is_random).then_some(&item.expr);
         let (slot, pending) = match term.expr {
             Expr::Slot(slot) => (slot, None),
-            _ => (self.slot(name), Some(term)),
+            _ => {
+                let (slot, types) = (self.slot(name), self.sure_types(&term.expr));
+                (self.typed(slot, types.unwrap_or(Types::ANY)), Some(term))
+            }
         };
         Ok(Item {
             name,
@@ -194,9 +214,13 @@ impl<'q> Planner<'q> {
         let Some(Kind::Aggregate(aggregation)) = functions::find(name).map(|it| &it.kind) else {
             return Err(unsupported(format!("`{name}` does not aggregate")));
         };
+        let (arguments, slot) = (self.expressions(arguments)?, self.slot(""));
+        if name == "collect" {
+            self.typed(slot, Types::LIST);
+        }
         Ok(AggregateCall {
-            arguments: self.expressions(arguments)?,
-            slot: self.slot(""),
+            arguments,
+            slot,
             aggregation: *aggregation,
             distinct,
         })

@@ -140,6 +140,8 @@ impl<'q> Planner<'q> {
         if self.write_count > write_count || subquery.in_transactions.is_some() {
             self.begin_write()?;
         }
+        // Between two batches, another writer may delete.
+        self.follows_deletion |= subquery.in_transactions.is_some();
         let inputs = match subquery.in_transactions {
             Some(_) => self.live_slots(self.slots.len())?,
             None => Vec::new(),
@@ -219,7 +221,8 @@ impl<'q> Planner<'q> {
         self.expression_plan(|it| {
             let mut pattern = Pattern::new(it, true);
             it.add_match(&mut pattern, std::slice::from_ref(path), None)?;
-            it.plan_pattern(pattern).map(|()| SubqueryResult::Exists)
+            it.plan_pattern(pattern, &[])
+                .map(|()| SubqueryResult::Exists)
         })
     }
 
@@ -231,7 +234,7 @@ impl<'q> Planner<'q> {
             let mut pattern = Pattern::new(it, false);
             let paths = std::slice::from_ref(&comprehension.pattern);
             it.add_match(&mut pattern, paths, comprehension.predicate.as_ref())?;
-            it.plan_pattern(pattern)?;
+            it.plan_pattern(pattern, &[])?;
             (it.expression(&comprehension.projection)).map(SubqueryResult::Collect)
         })
     }
@@ -240,7 +243,7 @@ impl<'q> Planner<'q> {
         self.expression_plan(|it| {
             let mut pattern = Pattern::new(it, false);
             let slot = it.add_unnamed_path(&mut pattern, path)?;
-            it.plan_pattern(pattern)?;
+            it.plan_pattern(pattern, &[])?;
             let result = Expr::Slot(it.read(slot));
             Ok(match path.selector {
                 ast::Selector::AllShortest => SubqueryResult::Collect(result),

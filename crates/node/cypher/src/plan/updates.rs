@@ -137,7 +137,7 @@ impl<'q> Planner<'q> {
         let (search, rows, parts) = self.nested(|it| {
             let mut pattern = Pattern::new(it, false);
             let parts = it.add_match(&mut pattern, std::slice::from_ref(&merge.pattern), None)?;
-            it.plan_pattern(pattern).map(|()| parts)
+            it.plan_pattern(pattern, &[]).map(|()| parts)
         })?;
         let mut create = Vec::new();
         for parts in parts {
@@ -259,6 +259,7 @@ impl<'q> Planner<'q> {
         span: ast::Span,
     ) -> Result<()> {
         self.begin_write()?;
+        self.follows_deletion = true;
         let targets = self.expressions(targets)?;
         self.push(Op::Delete { detach, targets }, |it| it.source(span));
         Ok(())

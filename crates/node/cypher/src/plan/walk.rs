@@ -269,7 +269,7 @@ impl<'p> Walker<'_, 'p> {
             Expr::Slot(slot) | Expr::Take(slot) | Expr::IsNode(slot) => self.read(&[*slot]),
             Expr::Disjoint(one, other) => self.read(&[*one, *other]),
             Expr::Once(_, it) | Expr::Property(it, _) | Expr::Unary(_, it) => self.expr(it),
-            Expr::IsTyped(it, _) => self.expr(it),
+            Expr::IsTyped(it, _) | Expr::Lenient(it) => self.expr(it),
             Expr::Index(one, other) | Expr::Predicate(_, one, other, _) => {
                 self.exprs([&**one, &**other]);
             }

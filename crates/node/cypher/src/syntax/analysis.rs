@@ -1,7 +1,7 @@
 //! Questions about the syntax tree that the checker and the planner ask.
 
 use crate::functions::{self, Function};
-use crate::syntax::ast::{Clause, ClauseKind, Expr, ExprKind, Projection};
+use crate::syntax::ast::{Clause, ClauseKind, Expr, ExprKind, LogicalOp, Projection};
 
 fn function(expr: &Expr) -> Option<&'static Function> {
     match &expr.kind {
@@ -15,6 +15,14 @@ pub(crate) fn any_part(expr: &Expr, holds: &dyn Fn(&Expr) -> bool) -> bool {
     let mut found = holds(expr);
     expr.for_each_child(&mut |child| found = found || any_part(child, holds));
     found
+}
+
+/// The operands of `AND`, at any depth.
+pub(crate) fn conjuncts(expr: &Expr) -> Vec<&Expr> {
+    match &expr.kind {
+        ExprKind::Logical(LogicalOp::And, all) => all.iter().flat_map(conjuncts).collect(),
+        _ => vec![expr],
+    }
 }
 
 pub(crate) fn is_random(expr: &Expr) -> bool {

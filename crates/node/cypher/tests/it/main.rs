@@ -10,6 +10,7 @@ mod limits;
 mod patterns;
 mod plans;
 mod requirements;
+mod rules;
 mod schema;
 mod selectors;
 mod sinks;

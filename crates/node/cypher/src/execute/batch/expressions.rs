@@ -364,6 +364,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                         .then(|| !self.graph.is_deleted(Entity::Node(NodeId(widen(*it)))))
                 })
                 .collect(),
+            Expr::Lenient(it) => self.truths(it, batch)?,
             Expr::HasLabels(target, labels) => self.label_truths(target, labels, batch)?,
             Expr::Comparison(first, rest)
                 if let [(op, right)] = &rest[..]

@@ -311,7 +311,7 @@ impl Planner<'_> {
         let first_slot = body.first_slot;
         let (body, ..) = self.nested(|it| {
             it.frame.clause_start = first_slot;
-            it.plan_pattern(body)
+            it.plan_pattern(body, &[])
         })?;
         Ok(Repeat {
             hop,

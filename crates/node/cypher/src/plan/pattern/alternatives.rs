@@ -1,7 +1,7 @@
 //! Makes use of `OR`: by the conditions that follow from all of its branches, or by matching each branch apart.
 
+use super::Pattern;
 use super::conditions::{Attribute, Condition, Fact, Text, label_facts};
-use super::{Edge, Pattern};
 use crate::error::Result;
 use crate::plan::expression::{Expr, Labels};
 use crate::plan::operator::{Op, Relation};
@@ -27,6 +27,15 @@ fn equality<'c>(branch: &'c [Condition], like: &Fact) -> Option<&'c Fact> {
 }
 
 impl Condition {
+    pub(in crate::plan) fn any_of(branches: Vec<Vec<Self>>, text: Text) -> Self {
+        let terms = branches.iter().map(|it| conjunction(it)).collect();
+        let term = Term::combine(terms, |it| Expr::Logical(LogicalOp::Or, it));
+        Self {
+            branches,
+            ..Self::new(term, None, text)
+        }
+    }
+
     /// Gives a test such as `n:A|B` a branch for each label.
     pub(super) fn with_label_branches(mut self) -> Self {
         if let Expr::HasLabels(target, labels) = &self.term.expr
@@ -61,9 +70,8 @@ impl<'q> Planner<'q> {
             branch.iter_mut().for_each(|it| it.branches.clear());
             branches.push(branch);
         }
-        let terms = branches.iter().map(|it| conjunction(it)).collect();
-        let term = Term::combine(terms, |it| Expr::Logical(LogicalOp::Or, it));
-        let mut whole = Condition::new(term, None, text);
+        let mut whole = Condition::any_of(branches, text);
+        let branches = std::mem::take(&mut whole.branches);
         let mut implied = Vec::new();
         let condition_count = branches.iter().map(Vec::len).sum();
         for condition in branches.first().into_iter().flatten() {
@@ -185,10 +193,7 @@ impl Pattern {
                     Attribute::Label(_) | Attribute::DynamicLabels
                 )
         };
-        if self.nodes.iter().any(|it| it.is_bound)
-            || self.edges.iter().any(Edge::is_shortest)
-            || facts().any(is_key)
-        {
+        if self.nodes.iter().any(|it| it.is_bound) || self.has_shortest() || facts().any(is_key) {
             return None;
         }
         // Without a label, the pattern would start from all nodes.

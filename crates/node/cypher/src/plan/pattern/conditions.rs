@@ -15,7 +15,7 @@ use crate::value::Value;
 
 /// A predicate that every match satisfies.
 #[derive(Clone)]
-pub(super) struct Condition {
+pub(in crate::plan) struct Condition {
     pub term: Term,
     /// What follows from it.
     pub facts: Vec<Fact>,
@@ -32,7 +32,7 @@ pub(super) struct Condition {
 
 /// Where the details of an operator find a condition.
 #[derive(Clone, Copy)]
-pub(super) enum Text {
+pub(in crate::plan) enum Text {
     Source(ast::Span),
     /// An entry of a pattern's map, and its value.
     Entry(Slot, Token, ast::Span),
@@ -42,7 +42,7 @@ pub(super) enum Text {
 
 /// An attribute of the entity in `slot` stands in a relation to a value that does not depend on that entity.
 #[derive(Clone)]
-pub(super) struct Fact {
+pub(in crate::plan) struct Fact {
     pub slot: Slot,
     pub attribute: Attribute,
     pub relation: Relation,
@@ -50,7 +50,7 @@ pub(super) struct Fact {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Attribute {
+pub(in crate::plan) enum Attribute {
     Entity,
     ElementId,
     Id,
@@ -62,7 +62,7 @@ pub(super) enum Attribute {
 }
 
 impl Term {
-    pub(super) fn plain(expr: Expr, reads: Vec<Slot>) -> Self {
+    pub(in crate::plan) fn plain(expr: Expr, reads: Vec<Slot>) -> Self {
         Self {
             expr,
             reads,
@@ -140,7 +140,7 @@ impl Condition {
         }
     }
 
-    fn comparison(left: Term, op: ComparisonOp, right: Term, text: Text) -> Self {
+    pub fn comparison(left: Term, op: ComparisonOp, right: Term, text: Text) -> Self {
         let relations = match op {
             ComparisonOp::Equal => Some((Relation::Equals, Relation::Equals)),
             ComparisonOp::NotEqual => None,
@@ -230,16 +230,14 @@ impl<'q> Planner<'q> {
         pattern: &mut Pattern,
         expr: &'q ast::Expr,
     ) -> Result<()> {
-        if let ExprKind::Logical(LogicalOp::And, operands) = &expr.kind {
-            return operands
-                .iter()
-                .try_for_each(|it| self.add_predicate(pattern, it));
+        for conjunct in self.remaining_conjuncts(expr) {
+            self.add_conjuncts(&mut pattern.conditions, conjunct)?;
+            self.add_step_condition(pattern, conjunct)?;
         }
-        self.add_conjuncts(&mut pattern.conditions, expr)?;
-        self.add_step_condition(pattern, expr)
+        Ok(())
     }
 
-    pub(super) fn add_conjuncts(
+    pub(in crate::plan) fn add_conjuncts(
         &mut self,
         conditions: &mut Vec<Condition>,
         expr: &'q ast::Expr,

@@ -10,8 +10,9 @@ use super::{EdgeKind, Pattern};
 use crate::error::Result;
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{HashJoin, Op, Prefetch};
-use crate::plan::{Planner, Term, comma_separated, unsupported};
+use crate::plan::{Planner, Term, comma_separated, rules, unsupported};
 use crate::store::{Direction, Token};
+use crate::syntax::ast::Clause;
 
 /// Of more connected parts than this, only the first so many are compared for the next place.
 const COMPARED_PARTS_MAX: usize = 8;
@@ -32,7 +33,12 @@ pub(super) struct Emitter<'e, 'q> {
 }
 
 impl<'q> Planner<'q> {
-    pub(in crate::plan) fn plan_pattern(&mut self, pattern: Pattern) -> Result<()> {
+    pub(in crate::plan) fn plan_pattern(
+        &mut self,
+        mut pattern: Pattern,
+        later: &'q [Clause],
+    ) -> Result<()> {
+        rules::rewrite_pattern(self, &mut pattern, later)?;
         if self.plan_alternatives(&pattern)? {
             Ok(())
         } else {
@@ -87,6 +93,10 @@ impl Emitter<'_, '_> {
         }
         let rest = std::mem::take(&mut self.pending);
         self.filter(rest);
+        for condition in std::mem::take(&mut self.pattern.deferred) {
+            let op = Op::Filter(vec![self.planner.place(condition.term)]);
+            self.planner.push(op, |it| it.describe(condition.text));
+        }
         Ok(())
     }
 
@@ -359,7 +369,11 @@ impl Emitter<'_, '_> {
         let is_known = |it: &Term| !it.reads.is_empty() && self.can_read(&it.reads);
         let keys = self.pending.iter().filter_map(|&at| {
             let condition = &self.pattern.conditions[at];
-            let [a, b] = condition.sides.as_ref()?;
+            // The join would report the error of a key.
+            let [a, b] = condition
+                .sides
+                .as_ref()
+                .filter(|_| !condition.is_lenient())?;
             let (build, probe) = [(a, b), (b, a)]
                 .into_iter()
                 .find(|it| is_own(it.0) && is_known(it.1))?;

@@ -1,6 +1,7 @@
 //! Plans patterns, in three steps.
 //!
 //! 1. This file, `conditions` and `alternatives` turn clauses into a [`Pattern`]: nodes, edges and conditions.
+//!    The rules for patterns then rewrite it, with the help of `failures`.
 //! 2. `statistics` estimates each of them, and `order` searches for the cheapest order in which to bind the nodes.
 //! 3. `emit` and `access` write the operators, with each condition as early as its variables allow.
 //!
@@ -10,13 +11,14 @@ mod access;
 mod alternatives;
 mod conditions;
 mod emit;
+mod failures;
 mod order;
 mod select;
 mod statistics;
 
 use rustc_hash::FxHashMap;
 
-use self::conditions::Condition;
+pub(super) use self::conditions::Condition;
 use super::expression::{Expr, Labels, Name, Slot};
 use super::operator::{PathParts, StepFilter};
 use super::{Planner, unsupported};
@@ -24,6 +26,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::store::{Direction, Token};
 use crate::syntax::analysis;
 use crate::syntax::ast::{self, Bounds, Clause, ClauseKind, Link, Selector};
+use crate::value::Types;
 
 /// Nodes and relationships in one `MATCH` or `MERGE`. Planning takes time quadratic in their number.
 const PATTERN_ELEMENTS_MAX: usize = 1000;
@@ -33,22 +36,24 @@ const EXPANDED_TYPES_MAX: usize = 256;
 #[derive(Clone)]
 pub(super) struct Pattern {
     /// Lower slots are bound before the pattern runs.
-    first_slot: Slot,
+    pub first_slot: Slot,
     /// See [`VariableExpand::ignores_duplicates`](super::operator::VariableExpand::ignores_duplicates).
     ignores_duplicates: bool,
-    nodes: Vec<Node>,
+    pub nodes: Vec<Node>,
     node_numbers: FxHashMap<Slot, usize>,
     edges: Vec<Edge>,
     /// The paths that a variable names.
     paths: Vec<PathParts>,
-    conditions: Vec<Condition>,
+    pub conditions: Vec<Condition>,
+    /// Conditions that are tested last, on whole matches.
+    deferred: Vec<Condition>,
     clause_count: usize,
     /// The nodes and edges before the current clause.
     earlier_elements: usize,
 }
 
 #[derive(Clone)]
-struct Node {
+pub(super) struct Node {
     slot: Slot,
     is_bound: bool,
     /// Labels that it must have.
@@ -107,9 +112,18 @@ impl Pattern {
             edges: Vec::new(),
             paths: Vec::new(),
             conditions: Vec::new(),
+            deferred: Vec::new(),
             clause_count: 0,
             earlier_elements: 0,
         }
+    }
+
+    pub fn has_node(&self, slot: Slot) -> bool {
+        self.node_numbers.contains_key(&slot)
+    }
+
+    pub fn has_shortest(&self) -> bool {
+        self.edges.iter().any(Edge::is_shortest)
     }
 
     fn node_number(&mut self, slot: Slot) -> usize {
@@ -158,7 +172,12 @@ struct Declared {
 }
 
 impl<'q> Planner<'q> {
-    pub(super) fn matches(&mut self, run: &'q [Clause], ignores_duplicates: bool) -> Result<()> {
+    pub(super) fn matches(
+        &mut self,
+        run: &'q [Clause],
+        later: &'q [Clause],
+        ignores_duplicates: bool,
+    ) -> Result<()> {
         if let ClauseKind::Match(it) = &run[0].kind
             && let Selector::Counted { count, groups } = it.patterns[0].selector
         {
@@ -171,7 +190,7 @@ impl<'q> Planner<'q> {
                 self.add_match(&mut pattern, &it.patterns, it.predicate.as_ref())?;
             }
         }
-        self.plan_pattern(pattern)
+        self.plan_pattern(pattern, if is_random { &[] } else { later })
     }
 
     /// Adds the paths and the `WHERE` of one clause. Returns the slots of each path.
@@ -224,7 +243,10 @@ impl<'q> Planner<'q> {
         let name = node.variable.as_ref();
         match self.find(name) {
             Some(slot) => self.read(slot),
-            None => self.declare_optional(name),
+            None => {
+                let slot = self.declare_optional(name);
+                self.typed(slot, Types::NODE)
+            }
         }
     }
 
@@ -319,11 +341,15 @@ impl<'q> Planner<'q> {
         edge.span = relationship.span;
         edge.direction = relationship.direction;
         if relationship.length.is_none() && selection.is_none() {
+            self.typed(edge.slot, Types::RELATIONSHIP);
             let conditions = self.relationship_conditions(edge, relationship, edge.slot)?;
             pattern.conditions.extend(conditions);
             return Ok(());
         }
-        let step = self.slot("");
+        let [step, node] = [Types::RELATIONSHIP, Types::NODE].map(|types| {
+            let slot = self.slot("");
+            self.typed(slot, types)
+        });
         let conditions = match &relationship.variable {
             Some(name) => self.with_variable(&name.text, step, |it| {
                 it.relationship_conditions(edge, relationship, step)
@@ -335,7 +361,7 @@ impl<'q> Planner<'q> {
         let filter = StepFilter {
             relationship: step,
             on_relationship: conditions.into_iter().map(|it| it.term.expr).collect(),
-            node: self.slot(""),
+            node,
             on_node: Vec::new(),
         };
         let (min, max) = (1, Some(1));

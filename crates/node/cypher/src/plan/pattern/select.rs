@@ -92,7 +92,7 @@ impl<'q> Planner<'q> {
         for end in &known.ends {
             ends.node_number(self.read(*end));
         }
-        self.plan_pattern(ends)?;
+        self.plan_pattern(ends, &[])?;
 
         let mut order = Vec::from_iter(0..path.chain.steps.len());
         if is_reversed {

@@ -6,14 +6,30 @@
 mod count_branches;
 mod count_nodes;
 mod count_rows;
+mod fold_constants;
+mod push_filters;
 mod stream_batches;
 
 pub(crate) use self::count_branches::demanded_labels;
 pub(crate) use self::count_nodes::scanned_label;
+pub(super) use self::push_filters::Alias;
 pub(crate) use self::stream_batches::ignores_graph;
 use super::Planner;
 use super::expression::Slot;
 use super::operator::{Op, Plan};
+use super::pattern::Pattern;
+use crate::error::Result;
+use crate::syntax::ast::Clause;
+
+/// Before the order of a pattern is chosen. `later` are the clauses that take its rows, if it is that of a `MATCH`.
+pub(super) fn rewrite_pattern<'q>(
+    planner: &mut Planner<'q>,
+    pattern: &mut Pattern,
+    later: &'q [Clause],
+) -> Result<()> {
+    push_filters::apply(planner, pattern, later)?;
+    fold_constants::apply(planner, pattern)
+}
 
 /// An aggregation without random keys, which is about to end the plan.
 pub(super) struct Aggregating {
