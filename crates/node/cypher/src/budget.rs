@@ -123,6 +123,10 @@ pub(crate) struct Reservation<'a> {
 }
 
 impl Reservation<'_> {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     #[inline]
     pub fn grow(&mut self, bytes: usize) -> Result<()> {
         self.budget.charge(bytes)?;

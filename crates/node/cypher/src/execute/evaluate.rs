@@ -54,7 +54,7 @@ impl Executor<'_> {
             Expr::Coalesce(choices) => self.coalesce(choices),
             Expr::Comprehension(it, projection) => self.comprehension(it, projection.as_deref()),
             Expr::Reduce(reduce) => self.reduce(reduce),
-            Expr::Subquery(subquery) => self.subquery(subquery),
+            Expr::Subquery(subquery) => self.subquery_once(subquery),
             Expr::Unary(UnaryOp::Not | UnaryOp::IsNull | UnaryOp::IsNotNull, _)
             | Expr::Logical(..)
             | Expr::Comparison(..)

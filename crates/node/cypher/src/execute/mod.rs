@@ -6,8 +6,10 @@
 
 mod aggregate;
 mod batch;
+mod cache;
 mod call;
 mod commands;
+mod computed_join;
 mod count;
 mod entities;
 mod evaluate;
@@ -20,8 +22,10 @@ mod nested;
 mod output;
 mod paths;
 mod pushdown;
+mod reuse;
 mod rows;
 mod scan;
+mod search;
 mod select;
 mod shortest;
 mod sort;
@@ -34,6 +38,7 @@ use rustc_hash::FxHashMap;
 
 use self::batch::Consumer;
 pub use self::batch::share_small_scans;
+use self::cache::Cache;
 pub(crate) use self::commands::run_command;
 pub(crate) use self::evaluate::{calculate, compare};
 pub(crate) use self::inner::Caller;
@@ -113,6 +118,9 @@ struct Executor<'a> {
     hubs: FxHashMap<(Slot, NodeId), usize>,
     /// By the address of their scan, since the branches of an `OR` share a slot.
     joins: FxHashMap<usize, ValueJoin>,
+    /// By the address of their scan.
+    computed_joins: Cache<'a, usize, computed_join::ComputedJoin>,
+    results: Cache<'a, reuse::Run, reuse::Outcome>,
     regexes: Regexes,
     /// Empty vectors for reuse, since a subquery starts its operators anew for each row.
     spare_neighbors: Vec<Vec<Neighbor>>,
@@ -171,6 +179,8 @@ impl<'a> Executor<'a> {
         Self {
             columns: None,
             budget: graph.budget,
+            computed_joins: Cache::new(graph.budget),
+            results: Cache::new(graph.budget),
             graph,
             options,
             procedures,
@@ -359,7 +369,7 @@ impl<'a> Executor<'a> {
             Op::Path(parts) => self.build_path(parts).and_then(|()| sink(self)),
             Op::Unwind(list, slot) => self.unwind(list, *slot, sink),
             Op::Optional(plan, slots) => self.optional(plan, slots, sink),
-            Op::Apply(plan) => self.run(plan, sink),
+            Op::Apply(plan) => self.run_once(plan, sink),
             Op::Run(plan) => self.run_through(plan).and_then(|()| sink(self)),
             Op::Union(plans) => self.union(plans, sink),
             Op::Call(call) => self.call(call, sink),

@@ -35,7 +35,7 @@ impl<'a> Executor<'a> {
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let mut has_rows = false;
-        let flow = self.run(plan, &mut |it| {
+        let flow = self.run_once(plan, &mut |it| {
             has_rows = true;
             sink(it)
         })?;

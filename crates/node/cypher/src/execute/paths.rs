@@ -1,7 +1,7 @@
 //! Expansions of variable length. No path repeats a relationship.
 
 use engram_types::planted;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
 
 use super::expand::relationships_in;
 use super::table::ENTRY_BYTES;
@@ -84,6 +84,9 @@ impl<'a> Executor<'a> {
         let Some(start) = self.start_of(hop)?.filter(|_| min <= max) else {
             return Ok(Flow::Continue);
         };
+        if !self.allows_node(&op.filter, start)? {
+            return Ok(Flow::Continue);
+        }
         let walk = Walk::new(hop, &op.filter);
         if op.is_search(self.is_read) {
             return self.search(walk, start, (min, max), sink);
@@ -202,70 +205,6 @@ impl<'a> Executor<'a> {
             trail.push(step.relationship);
             node = step.node;
         }
-    }
-
-    /// Yields each end of a path once, breadth first. `min` is 0 or 1.
-    pub(super) fn search(
-        &mut self,
-        walk: Walk<'_>,
-        start: NodeId,
-        (min, max): (usize, usize),
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
-        let mut flow = Flow::Continue;
-        // Returns whether the search is over.
-        let mut arrive = |it: &mut Self, node: NodeId| -> Result<bool> {
-            if !it.reach(walk.hop.to, node) {
-                return Ok(false);
-            }
-            flow = sink(it)?;
-            Ok(flow == Flow::Stop || matches!(walk.hop.to, Target::Check(_)))
-        };
-        let mut has_start = min == 0;
-        if has_start && arrive(self, start)? {
-            return Ok(flow);
-        }
-        // The distance of each node but the start, and the first step of the path to it.
-        let mut seen = FxHashMap::<NodeId, (usize, RelationshipId)>::default();
-        let (mut frontier, mut next, mut found) = (vec![(start, None)], Vec::new(), Vec::new());
-        let mut held = self.budget.reserve();
-        'search: for distance in 0..max {
-            self.prefetch_steps(walk, frontier.iter().map(|it| it.0))?;
-            for (node, first) in frontier.drain(..) {
-                self.steps(walk, node, &mut found)?;
-                held.cover((seen.len() + found.len()) * 2 * ENTRY_BYTES)?;
-                for step in &found {
-                    // Without a direction, a way back to the start must not begin and end with one relationship.
-                    let is_undirected = walk.direction == Direction::Both;
-                    let closes_cycle = if step.node == start {
-                        first != Some(step.relationship)
-                    } else if let Some(&(other_distance, other_first)) = seen.get(&step.node) {
-                        is_undirected
-                            && other_first != first.unwrap_or(step.relationship)
-                            && distance + other_distance < max
-                    } else {
-                        let first = first.unwrap_or(step.relationship);
-                        seen.insert(step.node, (distance + 1, first));
-                        next.push((step.node, Some(first)));
-                        if arrive(self, step.node)? {
-                            break 'search;
-                        }
-                        false
-                    };
-                    if closes_cycle
-                        && !std::mem::replace(&mut has_start, true)
-                        && arrive(self, start)?
-                    {
-                        break 'search;
-                    }
-                }
-            }
-            if next.is_empty() {
-                break;
-            }
-            std::mem::swap(&mut frontier, &mut next);
-        }
-        Ok(flow)
     }
 
     /// Matches a quantified path pattern, depth first.

@@ -29,6 +29,13 @@ impl<'a> Executor<'a> {
         if let Some(nodes) = self.joined_nodes(scan)? {
             return Ok(nodes);
         }
+        match self.nodes_by_key(scan)? {
+            Some(nodes) => Ok(nodes),
+            None => self.selected(scan),
+        }
+    }
+
+    pub(super) fn selected(&mut self, scan: &Scan) -> Result<Nodes<'a>> {
         match self.selection(scan)? {
             Some(selection) => self.graph.candidates(&selection),
             None => Ok(Box::new(std::iter::empty())),

@@ -260,6 +260,7 @@ mod tests {
             labels: Vec::new(),
             seeks: seeks.collect(),
             relevant: None,
+            key: None,
         }
     }
 

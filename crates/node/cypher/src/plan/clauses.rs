@@ -2,6 +2,7 @@
 
 use super::expression::{Expr, Slot};
 use super::operator::{Call, CsvOrigin, LoadCsv, Op, Plan};
+use super::rules::reuse_results;
 use super::{Columns, Planner, unsupported};
 use crate::error::Result;
 use crate::procedures::{Procedure, Signature, listing_columns};
@@ -84,8 +85,11 @@ impl<'q> Planner<'q> {
     }
 
     fn optional_match(&mut self, run: &'q [Clause], ignores_duplicates: bool) -> Result<()> {
-        let first = self.slots.len();
+        let (first, start) = (self.slots.len(), reuse_results::start(self));
         let (plan, rows, ()) = self.nested(|it| it.matches(run, &[], ignores_duplicates))?;
+        let variables = self.scope.variables.values().copied();
+        let outputs = variables.filter(|&it| it >= first).collect();
+        reuse_results::apply(self, start, &plan, outputs);
         self.push_optional(plan, rows, first)
     }
 
@@ -130,6 +134,7 @@ impl<'q> Planner<'q> {
         self.frame.csv_origin = Some(origin);
         self.csv_origins.push(origin);
         self.may_wait = true;
+        self.external_calls += 1;
         self.scale_rows(UNKNOWN_FILE_ROWS);
         let op = Op::LoadCsv(Box::new(LoadCsv {
             url,
@@ -158,6 +163,7 @@ impl<'q> Planner<'q> {
             .ok_or_else(|| unsupported(format!("there is no procedure `{name}`")))?;
         let signature = procedure.signature();
         self.may_wait = true;
+        self.external_calls += 1;
         if signature.writes {
             self.begin_write()?;
             self.follows_deletion = true;

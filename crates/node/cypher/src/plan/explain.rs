@@ -63,6 +63,7 @@ fn children(op: &Op) -> Vec<&Plan> {
 
 fn name(op: &Op, is_read: &[bool]) -> &'static str {
     match op {
+        Op::Scan(it) if it.key.is_some() => "NodeHashSeek",
         Op::Scan(it) if !it.seeks.is_empty() => "NodeIndexSeek",
         Op::Scan(it) if !it.labels.is_empty() => "NodeByLabelScan",
         Op::Scan(_) => "AllNodesScan",

@@ -28,6 +28,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 pub(crate) use self::explain::explain;
 use self::expression::{Expr, Slot, Subquery};
 use self::operator::{CsvOrigin, Op, Operator, PathParts, Plan, Prefetch};
+use self::rules::reuse_results::Reusables;
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::procedures::Signature;
@@ -53,6 +54,7 @@ pub(crate) struct Program {
     pub writes: bool,
     /// One for each `LOAD CSV`. Errors name the row that these slots show.
     pub csv_origins: Vec<CsvOrigin>,
+    pub reusables: Reusables,
 }
 
 /// What a plan depends on, apart from the syntax tree.
@@ -116,6 +118,8 @@ struct Frame {
     clause_inputs: Vec<Slot>,
     /// The estimated rows so far.
     rows: f64,
+    /// How often the plan is expected to run.
+    runs: f64,
     /// The value of [`Planner::operator_count`] at the last [`Op::Eager`].
     stage_start: usize,
     /// Whether the last operator writes, so that it must finish before the next one starts.
@@ -162,6 +166,9 @@ struct Planner<'q> {
     /// Every read of a slot so far, from which [`Planner::term`] takes an expression's share.
     reads: Vec<Slot>,
     random_calls: usize,
+    /// Procedures and files, which may answer differently each time.
+    external_calls: usize,
+    reusables: Reusables,
     /// Whether the plan calls a procedure or reads a declared index, which may wait for the caller's tasks.
     may_wait: bool,
     /// Subqueries of expressions that the next operator takes.
@@ -179,6 +186,7 @@ impl<'q> Planner<'q> {
             sources,
             frame: Frame {
                 rows: 1.0,
+                runs: 1.0,
                 ..Frame::default()
             },
             scope: Scope::default(),
@@ -192,6 +200,8 @@ impl<'q> Planner<'q> {
             follows_deletion: sources.follows_deletion,
             reads: Vec::new(),
             random_calls: 0,
+            external_calls: 0,
+            reusables: Reusables::default(),
             may_wait: false,
             subqueries: Vec::new(),
             paths: Vec::new(),
@@ -221,6 +231,7 @@ impl<'q> Planner<'q> {
             is_pure: self.random_calls == 0 && !self.may_wait,
             writes: self.sources.writes,
             csv_origins: self.csv_origins,
+            reusables: self.reusables,
         }
     }
 
@@ -303,16 +314,21 @@ impl<'q> Planner<'q> {
         let (first_read, slot_count) = (self.reads.len(), self.slots.len());
         let (first_subquery, random_calls) = (self.subqueries.len(), self.random_calls);
         let expr = compile(self)?;
+        Ok(Term {
+            expr,
+            reads: self.reads_since(first_read, slot_count),
+            is_random: self.random_calls > random_calls,
+            subqueries: self.subqueries.split_off(first_subquery),
+        })
+    }
+
+    /// The slots below `slot_count` among the reads from `first_read` on.
+    fn reads_since(&self, first_read: usize, slot_count: usize) -> Vec<Slot> {
         let reads = self.reads[first_read..].iter().copied();
         let mut reads: Vec<Slot> = reads.filter(|&it| it < slot_count).collect();
         reads.sort_unstable();
         reads.dedup();
-        Ok(Term {
-            expr,
-            reads,
-            is_random: self.random_calls > random_calls,
-            subqueries: self.subqueries.split_off(first_subquery),
-        })
+        reads
     }
 
     /// Gives a term's expression to the next operator.
@@ -394,6 +410,7 @@ impl<'q> Planner<'q> {
             base: self.slots.len(),
             clause_start: self.slots.len(),
             rows: 1.0,
+            runs: self.frame.runs * self.frame.rows,
             stage_start: self.operator_count,
             csv_origin: self.frame.csv_origin,
             ..Frame::default()

@@ -97,6 +97,9 @@ pub(crate) struct Scan {
     pub seeks: Vec<Seek>,
     /// Only without labels and seeks.
     pub relevant: Option<Relevant>,
+    /// A value of the node, and the value of the row that the filter demands of it. Only if the selection is the same
+    /// for all rows.
+    pub key: Option<Box<[Expr; 2]>>,
 }
 
 pub(crate) struct Seek {
@@ -229,7 +232,9 @@ pub(crate) struct VariableExpand {
 impl VariableExpand {
     /// Whether a breadth-first search for the ends can replace the enumeration of paths.
     pub fn is_search(&self, is_read: &[bool]) -> bool {
-        self.ignores_duplicates && self.bounds.min <= 1 && !is_read[self.hop.slot]
+        // For one length above 1, the search would list nearly the same paths.
+        let Bounds { min, max } = self.bounds;
+        self.ignores_duplicates && (min <= 1 || max != Some(min)) && !is_read[self.hop.slot]
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::expression::{Expr, Slot, Subquery, SubqueryResult};
 use super::operator::{Batches, Op, Plan};
 use super::pattern::Pattern;
+use super::rules::reuse_results;
 use super::{Columns, Planner, Scope, unsupported};
 use crate::error::Result;
 use crate::syntax::ast::{self, ClauseKind, Imports, SubqueryKind};
@@ -121,6 +122,7 @@ impl<'q> Planner<'q> {
         let entry = self.entry(&subquery.imports)?;
         let outer = std::mem::take(&mut self.scope);
         let (first, write_count) = (self.slots.len(), self.write_count);
+        let start = reuse_results::start(self);
         let (plan, rows, columns) = self.nested(|it| {
             let own = it.query(&subquery.query, &entry)?;
             if own.iter().all(|it| it.1 >= first) {
@@ -131,6 +133,7 @@ impl<'q> Planner<'q> {
             it.copy_columns(&own, &columns).map(|()| columns)
         })?;
         self.scope = outer;
+        reuse_results::apply(self, start, &plan, columns.iter().map(|it| it.1).collect());
         let last = subquery
             .query
             .parts
@@ -186,7 +189,9 @@ impl<'q> Planner<'q> {
     ) -> Result<Expr> {
         self.sources.budget.work(self.scope.variables.len())?;
         let (outer, operator_count) = (self.scope.clone(), self.operator_count);
+        let start = reuse_results::start(self);
         let (plan, _, result) = self.nested(build)?;
+        reuse_results::apply(self, start, &plan, Vec::new());
         self.scope = outer;
         // Its operators leave the stack before the next one runs.
         self.frame.stage_start += self.operator_count - operator_count;

@@ -145,6 +145,7 @@ impl<'p> Walker<'_, 'p> {
         self.names(&scan.labels);
         self.exprs(scan.seeks.iter().map(|it| &it.value));
         self.write(scan.slot);
+        self.exprs(scan.key.iter().flat_map(|it| it.iter()));
     }
 
     fn target(&mut self, target: Target) {

@@ -156,7 +156,10 @@ impl Graph<'_> {
 
     pub(crate) fn discard_writes(&mut self) {
         self.budget.release(self.buffer.bytes.get());
-        *self.buffer = Buffer::default();
+        *self.buffer = Buffer {
+            version: self.buffer.version + 1,
+            ..Buffer::default()
+        };
     }
 
     /// An entity that was created and deleted becomes null.

@@ -40,6 +40,8 @@ pub(crate) struct Buffer {
     pub(super) schema_changes: Vec<SchemaChange>,
     pub(super) deletes_stored_nodes: bool,
     pub(super) bytes: Cell<usize>,
+    /// Grows with every write, and at the end of every batch.
+    pub version: u64,
 }
 
 impl Buffer {

@@ -25,6 +25,7 @@ fn entry_bytes(value: Option<&Value>) -> usize {
 
 impl Graph<'_> {
     fn records_mut(&mut self, entity: Entity) -> &mut Records {
+        self.buffer.version += 1;
         match entity {
             Entity::Node(_) => &mut self.buffer.nodes,
             Entity::Relationship(_) => &mut self.buffer.relationships,
@@ -301,7 +302,8 @@ impl Graph<'_> {
             return Ok(());
         }
         let at = self.load(Entity::Node(node))?;
-        self.buffer.nodes.set_label(at, label, present);
+        self.records_mut(Entity::Node(node))
+            .set_label(at, label, present);
         if present {
             self.counters.labels_added += 1;
             self.account(ENTRY_BYTES, 0)

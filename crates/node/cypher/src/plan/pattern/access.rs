@@ -41,6 +41,7 @@ impl Emitter<'_, '_> {
             if labels.is_empty() && facts.is_empty() {
                 scan.relevant = self.relevant(node);
             }
+            scan.key = self.computed_key(node);
             Op::Scan(scan)
         };
         let statistics = &self.statistics.nodes[node];
@@ -66,6 +67,21 @@ impl Emitter<'_, '_> {
             details
         });
         self.filled.insert(slot);
+    }
+
+    /// See [`Scan::key`].
+    pub fn computed_key(&self, node: usize) -> Option<Box<[Expr; 2]>> {
+        if self
+            .usable_facts(node)
+            .any(|it| !it.1.value.reads.is_empty() || !it.1.value.subqueries.is_empty())
+        {
+            return None;
+        }
+        let conditions = self.statistics.nodes[node].conditions.iter();
+        let mut keys = conditions.flat_map(|&it| self.pattern.conditions[it].computed_keys());
+        let slot = self.pattern.nodes[node].slot;
+        let (_, own, other) = keys.find(|it| it.0 == slot && self.can_read(&it.2.reads))?;
+        Some(Box::new([own.expr.clone(), other.expr.clone()]))
     }
 
     fn relevant(&self, node: usize) -> Option<Relevant> {
@@ -362,6 +378,7 @@ fn scan_operator<'f>(slot: Slot, labels: &[Token], facts: impl Iterator<Item = &
         labels: labels.iter().copied().map(Name::Static).collect(),
         seeks: Vec::new(),
         relevant: None,
+        key: None,
     };
     for fact in facts {
         let (relation, value) = (fact.relation, fact.value.expr.clone());

@@ -1,16 +1,15 @@
 //! Splits predicates into conditions, and finds the facts in them that an index can serve.
 
-use super::{EdgeKind, Pattern};
+use super::Pattern;
 use crate::error::Result;
 use crate::functions::{GraphFunction, Kind};
 use crate::plan::expression::{Expr, Labels, Name, Slot};
 use crate::plan::operator::Relation;
+use crate::plan::rules::filter_steps;
 use crate::plan::{Planner, Term, unsupported};
 use crate::store::Token;
 use crate::syntax::analysis;
-use crate::syntax::ast::{
-    self, ComparisonOp, ExprKind, LogicalOp, PredicateOp, Quantifier, UnaryOp,
-};
+use crate::syntax::ast::{self, ComparisonOp, ExprKind, LogicalOp, PredicateOp, UnaryOp};
 use crate::value::Value;
 
 /// A predicate that every match satisfies.
@@ -158,6 +157,21 @@ impl Condition {
         condition
     }
 
+    /// If it equates a value of one slot alone with a value of others: that slot, its side and the other side.
+    pub fn computed_keys(&self) -> impl Iterator<Item = (Slot, &Term, &Term)> {
+        let sides = self
+            .sides
+            .iter()
+            .filter(|_| self.term.subqueries.is_empty());
+        let sides = sides.flat_map(|[a, b]| [(a, b), (b, a)]);
+        sides.filter_map(|(own, other)| match own.reads[..] {
+            [slot] if !other.reads.is_empty() && !other.reads.contains(&slot) => {
+                Some((slot, own, other))
+            }
+            _ => None,
+        })
+    }
+
     /// Whether it only tests labels, which costs less than reading a property.
     pub fn tests_labels(&self) -> bool {
         matches!(self.term.expr, Expr::HasLabels(..) | Expr::IsNode(_))
@@ -179,7 +193,7 @@ impl Pattern {
 }
 
 impl<'q> Planner<'q> {
-    fn compiled(&mut self, expr: &'q ast::Expr) -> Result<Term> {
+    pub(in crate::plan) fn compiled(&mut self, expr: &'q ast::Expr) -> Result<Term> {
         self.term(|it| it.expression(expr))
     }
 
@@ -231,8 +245,9 @@ impl<'q> Planner<'q> {
         expr: &'q ast::Expr,
     ) -> Result<()> {
         for conjunct in self.remaining_conjuncts(expr) {
-            self.add_conjuncts(&mut pattern.conditions, conjunct)?;
-            self.add_step_condition(pattern, conjunct)?;
+            if !filter_steps::apply(self, pattern, conjunct)? {
+                self.add_conjuncts(&mut pattern.conditions, conjunct)?;
+            }
         }
         Ok(())
     }
@@ -310,76 +325,6 @@ impl<'q> Planner<'q> {
         let set = self.slot("");
         let term = Term::binary(left, right, |a, b| Expr::Predicate(op, a, b.into(), set));
         Condition::new(term, fact(left, relation, right), text)
-    }
-
-    /// Tests `all(r IN relationships(p) WHERE ..)` and its kin at each step too, which prunes the search for paths.
-    fn add_step_condition(&mut self, pattern: &mut Pattern, expr: &'q ast::Expr) -> Result<()> {
-        let ExprKind::Quantified(quantifier @ (Quantifier::All | Quantifier::None), iteration) =
-            &expr.kind
-        else {
-            return Ok(());
-        };
-        let (Some(predicate), Some((slots, of_nodes))) = (
-            &iteration.predicate,
-            self.iterated_edges(pattern, &iteration.list),
-        ) else {
-            return Ok(());
-        };
-        if analysis::is_random(predicate) || analysis::any_part(predicate, &analysis::is_subquery) {
-            return Ok(());
-        }
-        for edge in pattern
-            .edges
-            .iter_mut()
-            .filter(|it| slots.contains(&it.slot))
-        {
-            let is_shortest = edge.is_shortest();
-            let filter = match &mut edge.kind {
-                EdgeKind::Variable(_, filter) => filter,
-                EdgeKind::Shortest(_, filter, selection) if selection.follows_conditions => filter,
-                _ => continue,
-            };
-            let (slot, tests) = match of_nodes {
-                true => (filter.node, &mut filter.on_node),
-                false => (filter.relationship, &mut filter.on_relationship),
-            };
-            let term =
-                self.with_variable(&iteration.variable.text, slot, |it| it.compiled(predicate))?;
-            // A shortest path runs after all nodes are bound.
-            let is_known = |it: &Slot| {
-                *it == slot
-                    || *it < pattern.first_slot
-                    || (is_shortest && pattern.node_numbers.contains_key(it))
-            };
-            if term.reads.iter().all(is_known) {
-                edge.reads
-                    .extend(term.reads.iter().filter(|&&it| it != slot));
-                tests.push(match quantifier {
-                    Quantifier::None => Expr::Unary(UnaryOp::Not, Box::new(term.expr)),
-                    _ => term.expr,
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// The slots of the edges whose relationships a list holds, or, with `true`, whose nodes.
-    fn iterated_edges(&self, pattern: &Pattern, list: &ast::Expr) -> Option<(Vec<Slot>, bool)> {
-        let slot = |expr: &ast::Expr| match &expr.kind {
-            ExprKind::Variable(name) => self.scope.variables.get(name.as_str()).copied(),
-            _ => None,
-        };
-        match &list.kind {
-            ExprKind::Function(call) if call.name == "nodes" || call.name == "relationships" => {
-                let path = slot(call.arguments.first()?)?;
-                let path = pattern.paths.iter().find(|it| it.slot == path)?;
-                Some((
-                    path.steps.iter().map(|it| it.0).collect(),
-                    call.name == "nodes",
-                ))
-            }
-            _ => Some((vec![slot(list)?], false)),
-        }
     }
 }
 

@@ -309,7 +309,9 @@ impl Emitter<'_, '_> {
             return Ok(false);
         }
         let keys = self.join_keys(part);
-        let is_filtered = order.cost > 10.0 * order.rows;
+        let is_hashed =
+            (order.steps.first()).is_some_and(|it| self.computed_key(it.node).is_some());
+        let is_filtered = order.cost > 10.0 * order.rows && !is_hashed;
         if keys.is_empty() && !(is_filtered && self.planner.frame.rows > 2.0) {
             return Ok(false);
         }

@@ -18,7 +18,7 @@ mod statistics;
 
 use rustc_hash::FxHashMap;
 
-pub(super) use self::conditions::Condition;
+pub(super) use self::conditions::{Attribute, Condition};
 use super::expression::{Expr, Labels, Name, Slot};
 use super::operator::{PathParts, StepFilter};
 use super::{Planner, unsupported};
@@ -41,9 +41,9 @@ pub(super) struct Pattern {
     ignores_duplicates: bool,
     pub nodes: Vec<Node>,
     node_numbers: FxHashMap<Slot, usize>,
-    edges: Vec<Edge>,
+    pub edges: Vec<Edge>,
     /// The paths that a variable names.
-    paths: Vec<PathParts>,
+    pub paths: Vec<PathParts>,
     pub conditions: Vec<Condition>,
     /// Conditions that are tested last, on whole matches.
     deferred: Vec<Condition>,
@@ -54,17 +54,19 @@ pub(super) struct Pattern {
 
 #[derive(Clone)]
 pub(super) struct Node {
-    slot: Slot,
-    is_bound: bool,
+    pub slot: Slot,
+    pub is_bound: bool,
+    /// Whether a table by a computed key is expected to serve its scan.
+    pub is_hashed: bool,
     /// Labels that it must have.
     labels: Vec<Token>,
 }
 
 #[derive(Clone)]
-struct Edge {
-    left: usize,
-    right: usize,
-    slot: Slot,
+pub(super) struct Edge {
+    pub left: usize,
+    pub right: usize,
+    pub slot: Slot,
     /// From left to right.
     direction: Direction,
     /// Any of these, or any type if there is none.
@@ -72,13 +74,13 @@ struct Edge {
     /// Edges of one clause never share a relationship.
     clause: usize,
     /// The slots that its own conditions read. They must be bound before it is expanded.
-    reads: Vec<Slot>,
-    kind: EdgeKind,
+    pub reads: Vec<Slot>,
+    pub kind: EdgeKind,
     span: ast::Span,
 }
 
 #[derive(Clone)]
-enum EdgeKind {
+pub(super) enum EdgeKind {
     Single,
     Variable(Bounds, StepFilter),
     Shortest(Bounds, StepFilter, Selection),
@@ -88,14 +90,14 @@ enum EdgeKind {
 }
 
 #[derive(Clone, Copy)]
-struct Selection {
+pub(super) struct Selection {
     all: bool,
     /// Whether the path must be shortest among those that satisfy the `WHERE`.
-    follows_conditions: bool,
+    pub follows_conditions: bool,
 }
 
 #[derive(Clone)]
-struct Group {
+pub(super) struct Group {
     bounds: Bounds,
     body: Pattern,
     parts: PathParts,
@@ -131,6 +133,7 @@ impl Pattern {
             self.nodes.push(Node {
                 slot,
                 is_bound: slot < self.first_slot,
+                is_hashed: false,
                 labels: Vec::new(),
             });
             self.nodes.len() - 1

@@ -167,6 +167,18 @@ impl Planner<'_> {
             }
         };
         rescale_keys(pattern, &nodes, &mut conditions);
+        for (node, _) in nodes
+            .iter_mut()
+            .zip(&pattern.nodes)
+            .filter(|it| it.1.is_hashed)
+        {
+            let mut own = node.conditions.iter().copied();
+            if let Some(at) =
+                own.find(|&it| pattern.conditions[it].computed_keys().next().is_some())
+            {
+                (node.scanned, conditions[at].selectivity) = (1.0, 1.0 / node.domain);
+            }
+        }
         let edges = pattern.edges.iter().zip(&counts);
         let edges = edges
             .map(|(edge, count)| edge_statistics(edge, count, &nodes, &owners))

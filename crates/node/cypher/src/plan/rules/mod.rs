@@ -6,8 +6,13 @@
 mod count_branches;
 mod count_nodes;
 mod count_rows;
+/// Applied to each condition of a `WHERE`, before it is compiled.
+pub(super) mod filter_steps;
 mod fold_constants;
 mod push_filters;
+/// Applied to each subquery and `OPTIONAL MATCH`, once it is planned.
+pub(crate) mod reuse_results;
+mod start_at_key;
 mod stream_batches;
 
 pub(crate) use self::count_branches::demanded_labels;
@@ -28,7 +33,8 @@ pub(super) fn rewrite_pattern<'q>(
     later: &'q [Clause],
 ) -> Result<()> {
     push_filters::apply(planner, pattern, later)?;
-    fold_constants::apply(planner, pattern)
+    fold_constants::apply(planner, pattern)?;
+    start_at_key::apply(planner, pattern)
 }
 
 /// An aggregation without random keys, which is about to end the plan.

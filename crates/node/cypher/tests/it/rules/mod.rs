@@ -2,6 +2,9 @@
 
 mod constants;
 mod filters;
+mod joins;
+mod paths;
+mod reuse;
 
 use std::cell::Cell;
 
