@@ -61,6 +61,13 @@ impl<'a> Executor<'a> {
         // A seek changes no row, and a fragment has no lookups.
         match seek.filter(|_| self.worker.is_none()) {
             Some(seek) => self.neighbors_or_seek(hop, seek, found),
+            None if !hop.properties.is_empty()
+                && let Target::Check(to) = hop.to
+                && let [Value::Node(from), Value::Node(to)] =
+                    [&self.row[hop.from], &self.row[to]] =>
+            {
+                self.parallel_edges(hop, [*from, *to], found)
+            }
             None => self.neighbors(hop, found),
         }
     }

@@ -20,6 +20,7 @@ mod load_csv;
 mod look_ahead;
 mod nested;
 mod output;
+mod parallel_edges;
 mod paths;
 mod pushdown;
 mod reuse;
@@ -120,6 +121,7 @@ struct Executor<'a> {
     joins: FxHashMap<usize, ValueJoin>,
     /// By the address of their scan.
     computed_joins: Cache<'a, usize, computed_join::ComputedJoin>,
+    edge_tables: Cache<'a, parallel_edges::Pair, parallel_edges::EdgeTable>,
     results: Cache<'a, reuse::Run, reuse::Outcome>,
     regexes: Regexes,
     /// Empty vectors for reuse, since a subquery starts its operators anew for each row.
@@ -180,6 +182,7 @@ impl<'a> Executor<'a> {
             columns: None,
             budget: graph.budget,
             computed_joins: Cache::new(graph.budget),
+            edge_tables: Cache::new(graph.budget),
             results: Cache::new(graph.budget),
             graph,
             options,

@@ -210,6 +210,8 @@ pub(crate) struct Hop {
     pub reversed: bool,
     /// Slots with the relationships that the same `MATCH` has used.
     pub distinct_from: Vec<Slot>,
+    /// For one relationship between known nodes: the properties that the filter after it equates with these values.
+    pub properties: Vec<(Token, Expr)>,
 }
 
 /// Conditions on each step of a path, which read the step from two slots.

@@ -61,6 +61,7 @@ impl<'p> Walker<'_, 'p> {
             Op::CountNodes(_, slot) => self.write(*slot),
             Op::Expand(hop, seek) => {
                 self.hop(hop);
+                self.exprs(hop.properties.iter().map(|it| &it.1));
                 seek.iter().for_each(|it| self.scan(it));
             }
             Op::VariableExpand(it) => self.steps(&it.hop, &it.filter),

@@ -158,6 +158,7 @@ impl Graph<'_> {
         self.budget.release(self.buffer.bytes.get());
         *self.buffer = Buffer {
             version: self.buffer.version + 1,
+            batch: self.buffer.batch + 1,
             ..Buffer::default()
         };
     }

@@ -42,6 +42,10 @@ pub(crate) struct Buffer {
     pub(super) bytes: Cell<usize>,
     /// Grows with every write, and at the end of every batch.
     pub version: u64,
+    /// The batches that have ended.
+    pub batch: u64,
+    /// By key: how often a relationship's property was set after its creation.
+    pub rewrites: FxHashMap<Token, u64>,
 }
 
 impl Buffer {

@@ -14,14 +14,14 @@ use crate::value::{NodeId, RelationshipId, Value};
 
 impl Graph<'_> {
     /// Brings the store's answer, `found[start..]`, up to date.
-    fn overlay(
+    pub(crate) fn overlay(
         &self,
-        created: Option<&Vec<(Direction, Neighbor)>>,
+        created: &[(Direction, Neighbor)],
         (direction, types): (Direction, &[Token]),
         found: &mut Vec<Neighbor>,
         start: usize,
     ) {
-        for &(side, neighbor) in created.into_iter().flatten() {
+        for &(side, neighbor) in created {
             if side != direction.reversed() || side == Direction::Both {
                 found.extend(
                     Some(neighbor).filter(|it| types.is_empty() || types.contains(&it.kind)),
@@ -36,7 +36,12 @@ impl Graph<'_> {
         }
     }
 
-    /// The same for all relationships of a node.
+    /// In the order of their creation, with those that were deleted since.
+    pub(crate) fn created_between(&self, [node, other]: [NodeId; 2]) -> &[(Direction, Neighbor)] {
+        self.buffer.pairs.get(&(node, other)).map_or(&[], |it| it)
+    }
+
+    /// As [`Self::overlay`], for all relationships of a node.
     #[inline]
     fn overlay_list(
         &self,
@@ -46,8 +51,8 @@ impl Graph<'_> {
         start: usize,
     ) -> Result<()> {
         if !self.buffer.relationships.all().is_empty() {
-            let created = self.buffer.adjacency.get(&node);
-            self.budget.work(created.map_or(0, Vec::len))?;
+            let created = self.buffer.adjacency.get(&node).map_or(&[][..], |it| it);
+            self.budget.work(created.len())?;
             self.overlay(created, way, found, start);
         }
         self.budget.work(1 + found.len() - start)
@@ -234,8 +239,12 @@ impl Store for Graph<'_> {
             (self.store).relationships_between(node, other, direction, types, found)?;
         }
         if !self.buffer.relationships.all().is_empty() {
-            let created = self.buffer.pairs.get(&(node, other));
-            self.overlay(created, (direction, types), found, start);
+            self.overlay(
+                self.created_between([node, other]),
+                (direction, types),
+                found,
+                start,
+            );
         }
         self.budget.work(1 + found.len() - start)
     }

@@ -242,7 +242,7 @@ impl Graph<'_> {
         self.counters.relationships_created += 1;
         for (key, value) in properties {
             if !value.is_null() {
-                self.set_property(entity, key, value)?;
+                self.write_property(entity, key, value)?;
             }
         }
         Ok(relationship)
@@ -250,6 +250,13 @@ impl Graph<'_> {
 
     /// Null removes the property.
     pub fn set_property(&mut self, entity: Entity, key: Token, value: Value) -> Result<()> {
+        if let Entity::Relationship(_) = entity {
+            *self.buffer.rewrites.entry(key).or_default() += 1;
+        }
+        self.write_property(entity, key, value)
+    }
+
+    fn write_property(&mut self, entity: Entity, key: Token, value: Value) -> Result<()> {
         check_storable(&value)?;
         self.intern_fields()?;
         if let Entity::Node(node) = entity

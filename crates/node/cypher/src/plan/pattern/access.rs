@@ -211,6 +211,7 @@ impl Emitter<'_, '_> {
                 _ => self.overlapping(number),
             },
             to: self.target(to),
+            properties: Vec::new(),
         };
         self.planner
             .sources
@@ -221,7 +222,7 @@ impl Emitter<'_, '_> {
     }
 
     pub fn expand(&mut self, number: usize, from: usize) -> Result<()> {
-        let (hop, kind) = self.hop(number, from)?;
+        let (mut hop, kind) = self.hop(number, from)?;
         if !matches!(kind, EdgeKind::Group(_)) {
             let other = match hop.to {
                 Target::Check(slot) if !matches!(kind, EdgeKind::Variable(..)) => Some(slot),
@@ -246,6 +247,7 @@ impl Emitter<'_, '_> {
             }),
             EdgeKind::Group(group) => self.repeat(hop, *group)?,
             _ => {
+                hop.properties = self.demanded_properties(&hop);
                 let seek = self.seek_from_hub(&hop, to);
                 Op::Expand(hop, seek)
             }
@@ -253,6 +255,25 @@ impl Emitter<'_, '_> {
         self.expanded.push(number);
         self.push_expansion(op, number, from);
         Ok(())
+    }
+
+    /// See [`Hop::properties`].
+    fn demanded_properties(&self, hop: &Hop) -> Vec<(Token, Expr)> {
+        let facts = self
+            .pending
+            .iter()
+            .flat_map(|&it| &self.pattern.conditions[it].facts);
+        let demanded = facts.filter_map(|fact| match (hop.to, fact.attribute, fact.relation) {
+            (Target::Check(_), Attribute::Property(key), Relation::Equals)
+                if fact.slot == hop.slot
+                    && fact.value.subqueries.is_empty()
+                    && self.can_read(&fact.value.reads) =>
+            {
+                Some((key, fact.value.expr.clone()))
+            }
+            _ => None,
+        });
+        demanded.collect()
     }
 
     /// An index lookup for the node that a hop binds. Estimates are averages, and cannot foresee a hub.

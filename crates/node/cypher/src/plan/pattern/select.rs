@@ -117,6 +117,7 @@ impl<'q> Planner<'q> {
                 types: Vec::new(),
                 reversed: is_reversed,
                 distinct_from: Vec::new(),
+                properties: Vec::new(),
             };
             let link = &path.chain.steps[at].link;
             let group = self.link_as_group((link, &declared, at), &known, &mut before)?;

@@ -3,6 +3,7 @@
 mod constants;
 mod filters;
 mod joins;
+mod merges;
 mod paths;
 mod reuse;
 
