@@ -256,10 +256,9 @@ impl Planner<'_> {
     fn infer_labels(&mut self, pattern: &Pattern, nodes: &mut [NodeStatistics]) -> Result<()> {
         for (number, node) in nodes.iter_mut().enumerate() {
             let slot = pattern.nodes[number].slot;
-            if self.slots[slot].labels.is_empty()
-                && let Some((label, count)) = self.likely_label(pattern, number, node)?
-            {
-                self.slots[slot].labels.push(label);
+            if self.slots[slot].labels.is_empty() {
+                let (label, count) = self.likely_label(pattern, number, node)?;
+                self.slots[slot].labels.extend(label);
                 node.domain = count.max(DOMAIN_MIN);
             }
         }
@@ -289,13 +288,15 @@ impl Planner<'_> {
     }
 
     /// The smallest of the statement's labels that has nearly all relationships of one of the node's edges, and its size.
+    /// Without one: how many nodes remain beside a label of which few have such a relationship.
     fn likely_label(
         &self,
         pattern: &Pattern,
         node: usize,
         statistics: &NodeStatistics,
-    ) -> Result<Option<(Token, f64)>> {
+    ) -> Result<(Option<Token>, f64)> {
         let (graph, mut best) = (self.sources.graph, None::<(Token, f64)>);
+        let mut excluded = 0.0_f64;
         for edge in statistics.edges.iter().map(|&it| &pattern.edges[it]) {
             let ([kind], true) = (&edge.types[..], edge.has_relationship()) else {
                 continue;
@@ -307,17 +308,20 @@ impl Planner<'_> {
             };
             let total = graph.estimate_relationships(Some(*kind))? as f64;
             for &label in &self.labels_seen {
-                if graph
-                    .estimate_incident(label, direction, *kind)?
-                    .unwrap_or(0) as f64
-                    > 0.8 * total
-                {
-                    let count = graph.estimate(&Selection::new(vec![label], Vec::new()))? as f64;
+                let Some(incident) = graph.estimate_incident(label, direction, *kind)? else {
+                    continue;
+                };
+                let count = graph.estimate(&Selection::new(vec![label], Vec::new()))? as f64;
+                if incident as f64 > 0.8 * total {
                     best = best.filter(|it| it.1 <= count).or(Some((label, count)));
+                } else if edge.direction != Direction::Both {
+                    excluded = excluded.max(count - incident as f64);
                 }
             }
         }
-        Ok(best)
+        Ok(best.map_or((None, statistics.domain - excluded), |it| {
+            (Some(it.0), it.1)
+        }))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Nested patterns are joined on computed values.
+//! Joins: on computed values in nested patterns, and around hubs.
 
 use super::{assert_answers, assert_no_cliff};
 use crate::support::graph;
@@ -32,6 +32,14 @@ fn a_nested_pattern_costs_what_a_hash_join_costs() {
             "MATCH (a:P) MATCH (b:P) WHERE b.name = toLower(a.alias) RETURN sum(b.n)",
         ),
     ]);
+}
+
+#[test]
+fn a_node_without_a_label_is_known_as_a_hub() {
+    assert_no_cliff(&[(
+        "MATCH (a:P)-[:KNOWS]->(b), (a)-[:IN]->(c)<-[:IN]-(b) RETURN count(*)",
+        "MATCH (a:P)-[:KNOWS]->(b:P), (a)-[:IN]->(c:City)<-[:IN]-(b) RETURN count(*)",
+    )]);
 }
 
 #[test]

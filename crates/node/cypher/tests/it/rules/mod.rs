@@ -5,6 +5,7 @@ mod filters;
 mod joins;
 mod merges;
 mod paths;
+mod random;
 mod reuse;
 
 use std::cell::Cell;
