@@ -66,7 +66,7 @@ impl Planner<'_> {
     /// The types of an expression that cannot fail. It may also be null.
     ///
     /// Such a predicate has the same result for values that `DISTINCT` takes as one, such as 1 and 1.0.
-    pub(super) fn sure_types(&self, expr: &Expr) -> Option<Types> {
+    fn sure_types(&self, expr: &Expr) -> Option<Types> {
         let is_sure = |it: &Expr| self.surely_is(it, Types::ANY);
         // Reading something that was deleted is an error.
         let readable = match self.may_see_deleted() {

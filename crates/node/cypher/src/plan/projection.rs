@@ -111,10 +111,11 @@ impl<'q> Planner<'q> {
         let source = (!term.is_random).then_some(&item.expr);
         let (slot, pending) = match term.expr {
             Expr::Slot(slot) => (slot, None),
-            _ => {
-                let (slot, types) = (self.slot(name), self.sure_types(&term.expr));
-                (self.typed(slot, types.unwrap_or(Types::ANY)), Some(term))
+            Expr::Constant(ref value) => {
+                let slot = self.slot(name);
+                (self.typed(slot, Types::of(value)), Some(term))
             }
+            _ => (self.slot(name), Some(term)),
         };
         Ok(Item {
             name,

@@ -93,9 +93,15 @@ impl Emitter<'_, '_> {
         }
         let rest = std::mem::take(&mut self.pending);
         self.filter(rest);
-        for condition in std::mem::take(&mut self.pattern.deferred) {
-            let op = Op::Filter(vec![self.planner.place(condition.term)]);
-            self.planner.push(op, |it| it.describe(condition.text));
+        let deferred = std::mem::take(&mut self.pattern.deferred);
+        if !deferred.is_empty() {
+            let tests = deferred
+                .iter()
+                .map(|it| self.planner.place(it.term.clone()));
+            let op = Op::Filter(tests.collect());
+            self.planner.push(op, |planner| {
+                Vec::from_iter(deferred.iter().map(|it| planner.describe(it.text))).join(" AND ")
+            });
         }
         Ok(())
     }

@@ -25,8 +25,12 @@ fn fold(planner: &Planner<'_>, pattern: &mut Pattern, at: usize) -> Result<bool>
     let Some(mut folded) = folded else {
         return Ok(false);
     };
-    // What may fail has to wait, and is then of no use to a lookup or to the search for a shortest path.
     let may_fail = |it: &Condition| planner.may_fail(&it.term.expr);
+    // Dropping a condition gains less than testing another twice would cost.
+    if folded.is_empty() && pattern.conditions.iter().any(may_fail) {
+        return Ok(false);
+    }
+    // What may fail has to wait, and is then of no use to a lookup or to the search for a shortest path.
     if (pattern.has_shortest() || condition.guides_plan()) && folded.iter().any(may_fail)
         || !planner.defer_failures(pattern, Some(at))?
     {

@@ -88,6 +88,13 @@ fn a_condition_sees_one_value_of_each_group() {
 }
 
 #[test]
+fn many_deferred_conditions_are_one_operator() {
+    let conditions = "a.i + 1 > 0 AND ".repeat(500);
+    let text = format!("MATCH (a:N) WHERE {conditions} true WITH a WHERE a.i = 1 RETURN a.i");
+    assert_answers(&graph("CREATE (:N {i: 1}), (:N {i: 2})"), &[(&text, "1")]);
+}
+
+#[test]
 fn a_moved_condition_adds_no_error_and_keeps_its_own() {
     let store = graph(
         "CREATE (:A)-[:R]->(:B {x: 1, k: 1}), (:B {x: 0, k: 1}) FOREACH (i IN range(1, 300) | CREATE (:B {x: 1}))
