@@ -3,10 +3,9 @@
 //! A plan is made for each execution, because it holds the store's tokens and the values of parameters, and follows the
 //! store's estimates. The planner relies on `check` for scopes and types.
 
-mod batches;
+mod certainty;
 mod clauses;
 mod compile;
-pub(crate) mod counting;
 mod explain;
 pub(crate) mod expression;
 pub(crate) mod fragments;
@@ -16,6 +15,7 @@ pub(crate) mod operator;
 mod pattern;
 pub(crate) mod point;
 mod projection;
+pub(crate) mod rules;
 mod subqueries;
 mod updates;
 mod walk;
@@ -23,18 +23,18 @@ mod walk;
 use std::sync::Arc;
 
 use engram_types::planted;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
-pub(crate) use self::batches::ignores_graph;
 pub(crate) use self::explain::explain;
 use self::expression::{Expr, Slot, Subquery};
 use self::operator::{CsvOrigin, Op, Operator, PathParts, Plan, Prefetch};
+use self::rules::reuse_results::Reusables;
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::procedures::Signature;
 use crate::store::{Store, Token};
-use crate::syntax::ast;
-use crate::value::{Map, Value};
+use crate::syntax::{analysis, ast};
+use crate::value::{Map, Types, Value};
 
 /// Operators that run between two [`Op::Eager`], those of nested plans included. Each takes some of the stack, so the
 /// planner ends a longer run with an `Eager`.
@@ -54,6 +54,7 @@ pub(crate) struct Program {
     pub writes: bool,
     /// One for each `LOAD CSV`. Errors name the row that these slots show.
     pub csv_origins: Vec<CsvOrigin>,
+    pub reusables: Reusables,
 }
 
 /// What a plan depends on, apart from the syntax tree.
@@ -66,6 +67,9 @@ pub(crate) struct Sources<'q> {
     pub text: &'q str,
     pub mode: ast::Mode,
     pub writes: bool,
+    pub now_unix_nanos: i128,
+    /// Whether it runs within a statement that has deleted something.
+    pub follows_deletion: bool,
 }
 
 pub(crate) fn plan_query<'q>(query: &'q ast::Query, sources: Sources<'q>) -> Result<Program> {
@@ -96,6 +100,8 @@ struct SlotInfo<'q> {
     /// Empty for a slot that no variable names.
     name: &'q str,
     is_read: bool,
+    /// What it can hold, besides null.
+    types: Types,
     /// The labels that the node had, or probably had, when it was matched. They serve estimates only.
     labels: Vec<Token>,
 }
@@ -112,6 +118,8 @@ struct Frame {
     clause_inputs: Vec<Slot>,
     /// The estimated rows so far.
     rows: f64,
+    /// How often the plan is expected to run.
+    runs: f64,
     /// The value of [`Planner::operator_count`] at the last [`Op::Eager`].
     stage_start: usize,
     /// Whether the last operator writes, so that it must finish before the next one starts.
@@ -149,9 +157,18 @@ struct Planner<'q> {
     substitutions: Vec<FxHashMap<&'q ast::Expr, Substitution<'q>>>,
     /// Single places in the syntax tree whose value is in a slot.
     pinned: Vec<(&'q ast::Expr, Slot)>,
+    /// Variables that name a property, while a condition of a later clause is compiled.
+    property_aliases: Vec<rules::Alias<'q>>,
+    /// The conditions that an earlier `MATCH` has taken over.
+    moved_conditions: FxHashSet<*const ast::Expr>,
+    /// Whether an earlier clause may have deleted something.
+    follows_deletion: bool,
     /// Every read of a slot so far, from which [`Planner::term`] takes an expression's share.
     reads: Vec<Slot>,
     random_calls: usize,
+    /// Procedures and files, which may answer differently each time.
+    external_calls: usize,
+    reusables: Reusables,
     /// Whether the plan calls a procedure or reads a declared index, which may wait for the caller's tasks.
     may_wait: bool,
     /// Subqueries of expressions that the next operator takes.
@@ -169,6 +186,7 @@ impl<'q> Planner<'q> {
             sources,
             frame: Frame {
                 rows: 1.0,
+                runs: 1.0,
                 ..Frame::default()
             },
             scope: Scope::default(),
@@ -177,8 +195,13 @@ impl<'q> Planner<'q> {
             write_count: 0,
             substitutions: Vec::new(),
             pinned: Vec::new(),
+            property_aliases: Vec::new(),
+            moved_conditions: FxHashSet::default(),
+            follows_deletion: sources.follows_deletion,
             reads: Vec::new(),
             random_calls: 0,
+            external_calls: 0,
+            reusables: Reusables::default(),
             may_wait: false,
             subqueries: Vec::new(),
             paths: Vec::new(),
@@ -188,7 +211,7 @@ impl<'q> Planner<'q> {
     }
 
     fn finish(mut self, columns: &[(&str, Slot)]) -> Program {
-        batches::stream_if_possible(&mut self.frame.plan);
+        rules::rewrite_plan(&mut self.frame.plan);
         let mut is_read: Vec<bool> = self.slots.iter().map(|it| it.is_read).collect();
         for &(_, slot) in columns {
             is_read[slot] = true;
@@ -208,6 +231,7 @@ impl<'q> Planner<'q> {
             is_pure: self.random_calls == 0 && !self.may_wait,
             writes: self.sources.writes,
             csv_origins: self.csv_origins,
+            reusables: self.reusables,
         }
     }
 
@@ -215,9 +239,22 @@ impl<'q> Planner<'q> {
         self.slots.push(SlotInfo {
             name,
             is_read: false,
+            types: Types::ANY,
             labels: Vec::new(),
         });
         self.slots.len() - 1
+    }
+
+    fn typed(&mut self, slot: Slot, types: Types) -> Slot {
+        self.slots[slot].types = types;
+        slot
+    }
+
+    /// The operands of `AND` in a `WHERE` that no earlier `MATCH` has taken over.
+    fn remaining_conjuncts(&self, predicate: &'q ast::Expr) -> Vec<&'q ast::Expr> {
+        let mut all = analysis::conjuncts(predicate);
+        all.retain(|it| !self.moved_conditions.contains(&std::ptr::from_ref(*it)));
+        all
     }
 
     fn declare(&mut self, name: &'q str) -> Slot {
@@ -277,16 +314,21 @@ impl<'q> Planner<'q> {
         let (first_read, slot_count) = (self.reads.len(), self.slots.len());
         let (first_subquery, random_calls) = (self.subqueries.len(), self.random_calls);
         let expr = compile(self)?;
+        Ok(Term {
+            expr,
+            reads: self.reads_since(first_read, slot_count),
+            is_random: self.random_calls > random_calls,
+            subqueries: self.subqueries.split_off(first_subquery),
+        })
+    }
+
+    /// The slots below `slot_count` among the reads from `first_read` on.
+    fn reads_since(&self, first_read: usize, slot_count: usize) -> Vec<Slot> {
         let reads = self.reads[first_read..].iter().copied();
         let mut reads: Vec<Slot> = reads.filter(|&it| it < slot_count).collect();
         reads.sort_unstable();
         reads.dedup();
-        Ok(Term {
-            expr,
-            reads,
-            is_random: self.random_calls > random_calls,
-            subqueries: self.subqueries.split_off(first_subquery),
-        })
+        reads
     }
 
     /// Gives a term's expression to the next operator.
@@ -368,6 +410,7 @@ impl<'q> Planner<'q> {
             base: self.slots.len(),
             clause_start: self.slots.len(),
             rows: 1.0,
+            runs: self.frame.runs * self.frame.rows,
             stage_start: self.operator_count,
             csv_origin: self.frame.csv_origin,
             ..Frame::default()

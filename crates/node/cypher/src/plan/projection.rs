@@ -4,13 +4,14 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::expression::{Expr, Slot};
 use super::operator::{Aggregate, AggregateCall, Op, Sort, Window};
+use super::rules::{self, Aggregating};
 use super::{Columns, Planner, Substitution, Term, comma_separated, unsupported};
 use crate::error::Result;
 use crate::functions::{self, Kind};
 
 use crate::syntax::analysis;
-use crate::syntax::ast::{self, ExprKind};
-use crate::value::Value;
+use crate::syntax::ast::{self, ExprKind, LogicalOp};
+use crate::value::{Types, Value};
 
 /// A column and what fills it.
 struct Item<'q> {
@@ -46,20 +47,37 @@ impl<'q> Planner<'q> {
         }
         self.scope.variables.extend(columns.iter().copied());
         let predicate = projection.predicate.as_ref();
-        let filter = predicate
-            .map(|expr| self.term(|it| it.expression(expr)))
-            .transpose()?;
+        let conjuncts = predicate
+            .map(|it| self.remaining_conjuncts(it))
+            .unwrap_or_default();
+        let filter = predicate.filter(|_| !conjuncts.is_empty());
+        let filter = filter.map(|whole| self.term(|it| it.conjunction(whole, &conjuncts)));
+        let filter = filter.transpose()?;
         self.order_and_window(projection, &mut items, filter.as_ref())?;
         self.project(&mut items, |_| true);
-        if let Some((filter, source)) = filter.zip(predicate) {
+        if let Some(filter) = filter {
             let op = Op::Filter(vec![self.place(filter)]);
             self.scale_rows(0.5);
-            self.push(op, |it| it.source(source.span));
+            self.push(op, |it| {
+                Vec::from_iter(conjuncts.iter().map(|expr| it.source(expr.span))).join(" AND ")
+            });
         }
         self.substitutions.pop();
         let imported = self.scope.imported.iter().copied();
         self.scope.variables = imported.chain(columns.iter().copied()).collect();
         Ok(columns)
+    }
+
+    /// Compiles what remains of a `WHERE`. While it is whole, parts of it may be read from columns.
+    fn conjunction(&mut self, whole: &'q ast::Expr, remaining: &[&'q ast::Expr]) -> Result<Expr> {
+        if remaining.len() == analysis::conjuncts(whole).len() {
+            return self.expression(whole);
+        }
+        let operands = remaining.iter().map(|it| self.expression(it));
+        Ok(Expr::Logical(
+            LogicalOp::And,
+            operands.collect::<Result<_>>()?,
+        ))
     }
 
     /// The columns of `*`. Imported variables are not among them; they stay visible anyway.
@@ -93,6 +111,10 @@ impl<'q> Planner<'q> {
         let source = (!term.is_random).then_some(&item.expr);
         let (slot, pending) = match term.expr {
             Expr::Slot(slot) => (slot, None),
+            Expr::Constant(ref value) => {
+                let slot = self.slot(name);
+                (self.typed(slot, Types::of(value)), Some(term))
+            }
             _ => (self.slot(name), Some(term)),
         };
         Ok(Item {
@@ -171,7 +193,7 @@ impl<'q> Planner<'q> {
             .flat_map(|it| it.reads.iter().chain([&it.slot]));
         self.push_aggregate(
             Aggregate { keys, calls },
-            &Vec::from_iter(read.copied()),
+            read.copied().collect(),
             projection,
         );
         self.substitutions.pop();
@@ -193,9 +215,13 @@ impl<'q> Planner<'q> {
         let Some(Kind::Aggregate(aggregation)) = functions::find(name).map(|it| &it.kind) else {
             return Err(unsupported(format!("`{name}` does not aggregate")));
         };
+        let (arguments, slot) = (self.expressions(arguments)?, self.slot(""));
+        if name == "collect" {
+            self.typed(slot, Types::LIST);
+        }
         Ok(AggregateCall {
-            arguments: self.expressions(arguments)?,
-            slot: self.slot(""),
+            arguments,
+            slot,
             aggregation: *aggregation,
             distinct,
         })
@@ -204,21 +230,22 @@ impl<'q> Planner<'q> {
     fn push_aggregate(
         &mut self,
         aggregate: Aggregate,
-        read: &[Slot],
+        read: Vec<Slot>,
         projection: &ast::Projection,
     ) {
         let rows = match aggregate.keys.len() {
             0 => 1.0,
             _ => self.frame.rows.sqrt().max(self.frame.rows / 10.0),
         };
-        let (op, replaced) = match projection
-            .items
-            .iter()
-            .any(|it| analysis::is_random(&it.expr))
-        {
-            true => (Op::Aggregate(aggregate), Vec::new()),
-            false => self.aggregation(aggregate, read),
+        let mut aggregating = Aggregating {
+            op: Op::Aggregate(aggregate),
+            read,
+            replaced: Vec::new(),
         };
+        if !(projection.items.iter()).any(|it| analysis::is_random(&it.expr)) {
+            rules::rewrite_aggregation(self, &mut aggregating);
+        }
+        let Aggregating { op, replaced, .. } = aggregating;
         self.frame.rows = rows;
         self.push(op, |it| {
             let items = comma_separated(

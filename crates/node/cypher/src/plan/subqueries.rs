@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::expression::{Expr, Slot, Subquery, SubqueryResult};
 use super::operator::{Batches, Op, Plan};
 use super::pattern::Pattern;
+use super::rules::reuse_results;
 use super::{Columns, Planner, Scope, unsupported};
 use crate::error::Result;
 use crate::syntax::ast::{self, ClauseKind, Imports, SubqueryKind};
@@ -121,6 +122,7 @@ impl<'q> Planner<'q> {
         let entry = self.entry(&subquery.imports)?;
         let outer = std::mem::take(&mut self.scope);
         let (first, write_count) = (self.slots.len(), self.write_count);
+        let start = reuse_results::start(self);
         let (plan, rows, columns) = self.nested(|it| {
             let own = it.query(&subquery.query, &entry)?;
             if own.iter().all(|it| it.1 >= first) {
@@ -131,6 +133,7 @@ impl<'q> Planner<'q> {
             it.copy_columns(&own, &columns).map(|()| columns)
         })?;
         self.scope = outer;
+        reuse_results::apply(self, start, &plan, columns.iter().map(|it| it.1).collect());
         let last = subquery
             .query
             .parts
@@ -140,6 +143,8 @@ impl<'q> Planner<'q> {
         if self.write_count > write_count || subquery.in_transactions.is_some() {
             self.begin_write()?;
         }
+        // Between two batches, another writer may delete.
+        self.follows_deletion |= subquery.in_transactions.is_some();
         let inputs = match subquery.in_transactions {
             Some(_) => self.live_slots(self.slots.len())?,
             None => Vec::new(),
@@ -184,7 +189,9 @@ impl<'q> Planner<'q> {
     ) -> Result<Expr> {
         self.sources.budget.work(self.scope.variables.len())?;
         let (outer, operator_count) = (self.scope.clone(), self.operator_count);
+        let start = reuse_results::start(self);
         let (plan, _, result) = self.nested(build)?;
+        reuse_results::apply(self, start, &plan, Vec::new());
         self.scope = outer;
         // Its operators leave the stack before the next one runs.
         self.frame.stage_start += self.operator_count - operator_count;
@@ -219,7 +226,8 @@ impl<'q> Planner<'q> {
         self.expression_plan(|it| {
             let mut pattern = Pattern::new(it, true);
             it.add_match(&mut pattern, std::slice::from_ref(path), None)?;
-            it.plan_pattern(pattern).map(|()| SubqueryResult::Exists)
+            it.plan_pattern(pattern, &[])
+                .map(|()| SubqueryResult::Exists)
         })
     }
 
@@ -231,7 +239,7 @@ impl<'q> Planner<'q> {
             let mut pattern = Pattern::new(it, false);
             let paths = std::slice::from_ref(&comprehension.pattern);
             it.add_match(&mut pattern, paths, comprehension.predicate.as_ref())?;
-            it.plan_pattern(pattern)?;
+            it.plan_pattern(pattern, &[])?;
             (it.expression(&comprehension.projection)).map(SubqueryResult::Collect)
         })
     }
@@ -240,7 +248,7 @@ impl<'q> Planner<'q> {
         self.expression_plan(|it| {
             let mut pattern = Pattern::new(it, false);
             let slot = it.add_unnamed_path(&mut pattern, path)?;
-            it.plan_pattern(pattern)?;
+            it.plan_pattern(pattern, &[])?;
             let result = Expr::Slot(it.read(slot));
             Ok(match path.selector {
                 ast::Selector::AllShortest => SubqueryResult::Collect(result),

@@ -62,6 +62,7 @@ impl<'p> Walker<'_, 'p> {
             Op::CountNodes(_, slot) => self.write(*slot),
             Op::Expand(hop, seek) => {
                 self.hop(hop);
+                self.exprs(hop.properties.iter().map(|it| &it.1));
                 seek.iter().for_each(|it| self.scan(it));
             }
             Op::VariableExpand(it) => self.steps(&it.hop, &it.filter),
@@ -146,6 +147,7 @@ impl<'p> Walker<'_, 'p> {
         self.names(&scan.labels);
         self.exprs(scan.seeks.iter().map(|it| &it.value));
         self.write(scan.slot);
+        self.exprs(scan.key.iter().flat_map(|it| it.iter()));
     }
 
     fn target(&mut self, target: Target) {
@@ -270,7 +272,7 @@ impl<'p> Walker<'_, 'p> {
             Expr::Slot(slot) | Expr::Take(slot) | Expr::IsNode(slot) => self.read(&[*slot]),
             Expr::Disjoint(one, other) => self.read(&[*one, *other]),
             Expr::Once(_, it) | Expr::Property(it, _) | Expr::Unary(_, it) => self.expr(it),
-            Expr::IsTyped(it, _) => self.expr(it),
+            Expr::IsTyped(it, _) | Expr::Lenient(it) => self.expr(it),
             Expr::Index(one, other) | Expr::Predicate(_, one, other, _) => {
                 self.exprs([&**one, &**other]);
             }

@@ -40,6 +40,12 @@ pub(crate) struct Buffer {
     pub(super) schema_changes: Vec<SchemaChange>,
     pub(super) deletes_stored_nodes: bool,
     pub(super) bytes: Cell<usize>,
+    /// Grows with every write, and at the end of every batch.
+    pub version: u64,
+    /// The batches that have ended.
+    pub batch: u64,
+    /// By key: how often a relationship's property was set after its creation.
+    pub rewrites: FxHashMap<Token, u64>,
 }
 
 impl Buffer {

@@ -25,6 +25,7 @@ fn entry_bytes(value: Option<&Value>) -> usize {
 
 impl Graph<'_> {
     fn records_mut(&mut self, entity: Entity) -> &mut Records {
+        self.buffer.version += 1;
         match entity {
             Entity::Node(_) => &mut self.buffer.nodes,
             Entity::Relationship(_) => &mut self.buffer.relationships,
@@ -241,7 +242,7 @@ impl Graph<'_> {
         self.counters.relationships_created += 1;
         for (key, value) in properties {
             if !value.is_null() {
-                self.set_property(entity, key, value)?;
+                self.write_property(entity, key, value)?;
             }
         }
         Ok(relationship)
@@ -249,6 +250,13 @@ impl Graph<'_> {
 
     /// Null removes the property.
     pub fn set_property(&mut self, entity: Entity, key: Token, value: Value) -> Result<()> {
+        if let Entity::Relationship(_) = entity {
+            *self.buffer.rewrites.entry(key).or_default() += 1;
+        }
+        self.write_property(entity, key, value)
+    }
+
+    fn write_property(&mut self, entity: Entity, key: Token, value: Value) -> Result<()> {
         check_storable(&value)?;
         self.intern_fields()?;
         if let Entity::Node(node) = entity
@@ -301,7 +309,8 @@ impl Graph<'_> {
             return Ok(());
         }
         let at = self.load(Entity::Node(node))?;
-        self.buffer.nodes.set_label(at, label, present);
+        self.records_mut(Entity::Node(node))
+            .set_label(at, label, present);
         if present {
             self.counters.labels_added += 1;
             self.account(ENTRY_BYTES, 0)

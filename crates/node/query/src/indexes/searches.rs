@@ -8,11 +8,12 @@ use std::time::Duration;
 use engram_api::base::failure::QueryFailure;
 use engram_core::history::Subject;
 use engram_core::partition::declared::{
-    Answer, Method, Probe, Request, Shape, Statistics, TextSearch, Version,
+    Answer, Method, Probe, Request, Statistics, TextSearch, Version,
 };
 use engram_cypher::fulltext::{Analyser, Evaluator, TextQuery};
 use engram_cypher::procedures::{Context, FieldType, Rows, Signature};
 use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, VECTOR_DIMENSION_MAX};
+use engram_cypher::store::Token;
 use engram_cypher::{Error, ErrorKind, List, Map, Result, Store as _, Value};
 
 use super::language::{Runs, components, method_of, shape_of, terms, vector_method};

@@ -39,6 +39,7 @@ impl Emitter<'_, '_> {
             if labels.is_empty() && facts.is_empty() {
                 scan.relevant = self.relevant(node);
             }
+            scan.key = self.computed_key(node);
             Op::Scan(scan)
         };
         let statistics = &self.statistics.nodes[node];
@@ -64,6 +65,21 @@ impl Emitter<'_, '_> {
             details
         });
         self.filled.insert(slot);
+    }
+
+    /// See [`Scan::key`].
+    pub fn computed_key(&self, node: usize) -> Option<Box<[Expr; 2]>> {
+        if self
+            .usable_facts(node)
+            .any(|it| !it.1.value.reads.is_empty() || !it.1.value.subqueries.is_empty())
+        {
+            return None;
+        }
+        let conditions = self.statistics.nodes[node].conditions.iter();
+        let mut keys = conditions.flat_map(|&it| self.pattern.conditions[it].computed_keys());
+        let slot = self.pattern.nodes[node].slot;
+        let (_, own, other) = keys.find(|it| it.0 == slot && self.can_read(&it.2.reads))?;
+        Some(Box::new([own.expr.clone(), other.expr.clone()]))
     }
 
     fn relevant(&self, node: usize) -> Option<Relevant> {
@@ -126,6 +142,7 @@ impl Emitter<'_, '_> {
                 _ => self.overlapping(number),
             },
             to: self.target(to),
+            properties: Vec::new(),
         };
         self.planner
             .sources
@@ -136,7 +153,7 @@ impl Emitter<'_, '_> {
     }
 
     pub fn expand(&mut self, number: usize, from: usize) -> Result<()> {
-        let (hop, kind) = self.hop(number, from)?;
+        let (mut hop, kind) = self.hop(number, from)?;
         if !matches!(kind, EdgeKind::Group(_)) {
             let other = match hop.to {
                 Target::Check(slot) if !matches!(kind, EdgeKind::Variable(..)) => Some(slot),
@@ -161,6 +178,7 @@ impl Emitter<'_, '_> {
             }),
             EdgeKind::Group(group) => self.repeat(hop, *group)?,
             _ => {
+                hop.properties = self.demanded_properties(&hop);
                 let seek = self.seek_from_hub(&hop, to);
                 Op::Expand(hop, seek)
             }
@@ -168,6 +186,25 @@ impl Emitter<'_, '_> {
         self.expanded.push(number);
         self.push_expansion(op, number, from);
         Ok(())
+    }
+
+    /// See [`Hop::properties`].
+    fn demanded_properties(&self, hop: &Hop) -> Vec<(Token, Expr)> {
+        let facts = self
+            .pending
+            .iter()
+            .flat_map(|&it| &self.pattern.conditions[it].facts);
+        let demanded = facts.filter_map(|fact| match (hop.to, fact.attribute, fact.relation) {
+            (Target::Check(_), Attribute::Property(key), Relation::Equals)
+                if fact.slot == hop.slot
+                    && fact.value.subqueries.is_empty()
+                    && self.can_read(&fact.value.reads) =>
+            {
+                Some((key, fact.value.expr.clone()))
+            }
+            _ => None,
+        });
+        demanded.collect()
     }
 
     /// An index lookup for the node that a hop binds. Estimates are averages, and cannot foresee a hub.
@@ -242,7 +279,7 @@ impl Planner<'_> {
         let first_slot = body.first_slot;
         let (body, ..) = self.nested(|it| {
             it.frame.clause_start = first_slot;
-            it.plan_pattern(body)
+            it.plan_pattern(body, &[])
         })?;
         Ok(Repeat {
             hop,
@@ -281,6 +318,7 @@ fn scan_operator<'f>(slot: Slot, labels: &[Token], facts: impl Iterator<Item = &
         labels: labels.iter().copied().map(Name::Static).collect(),
         seeks: Vec::new(),
         relevant: None,
+        key: None,
     };
     for fact in facts {
         let (relation, value) = (fact.relation, fact.value.expr.clone());

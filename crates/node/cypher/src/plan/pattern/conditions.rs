@@ -1,21 +1,20 @@
 //! Splits predicates into conditions, and finds the facts in them that an index can serve.
 
-use super::{EdgeKind, Pattern};
+use super::Pattern;
 use crate::error::Result;
 use crate::functions::{GraphFunction, Kind};
 use crate::plan::expression::{Expr, Labels, Name, Slot};
 use crate::plan::operator::Relation;
+use crate::plan::rules::filter_steps;
 use crate::plan::{Planner, Term, unsupported};
 use crate::store::Token;
 use crate::syntax::analysis;
-use crate::syntax::ast::{
-    self, ComparisonOp, ExprKind, LogicalOp, PredicateOp, Quantifier, UnaryOp,
-};
+use crate::syntax::ast::{self, ComparisonOp, ExprKind, LogicalOp, PredicateOp, UnaryOp};
 use crate::value::Value;
 
 /// A predicate that every match satisfies.
 #[derive(Clone)]
-pub(super) struct Condition {
+pub(in crate::plan) struct Condition {
     pub term: Term,
     /// What follows from it.
     pub facts: Vec<Fact>,
@@ -32,7 +31,7 @@ pub(super) struct Condition {
 
 /// Where the details of an operator find a condition.
 #[derive(Clone, Copy)]
-pub(super) enum Text {
+pub(in crate::plan) enum Text {
     Source(ast::Span),
     /// An entry of a pattern's map, and its value.
     Entry(Slot, Token, ast::Span),
@@ -42,7 +41,7 @@ pub(super) enum Text {
 
 /// An attribute of the entity in `slot` stands in a relation to a value that does not depend on that entity.
 #[derive(Clone)]
-pub(super) struct Fact {
+pub(in crate::plan) struct Fact {
     pub slot: Slot,
     pub attribute: Attribute,
     pub relation: Relation,
@@ -50,7 +49,7 @@ pub(super) struct Fact {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Attribute {
+pub(in crate::plan) enum Attribute {
     Entity,
     ElementId,
     Id,
@@ -62,7 +61,7 @@ pub(super) enum Attribute {
 }
 
 impl Term {
-    pub(super) fn plain(expr: Expr, reads: Vec<Slot>) -> Self {
+    pub(in crate::plan) fn plain(expr: Expr, reads: Vec<Slot>) -> Self {
         Self {
             expr,
             reads,
@@ -140,7 +139,7 @@ impl Condition {
         }
     }
 
-    fn comparison(left: Term, op: ComparisonOp, right: Term, text: Text) -> Self {
+    pub fn comparison(left: Term, op: ComparisonOp, right: Term, text: Text) -> Self {
         let relations = match op {
             ComparisonOp::Equal => Some((Relation::Equals, Relation::Equals)),
             ComparisonOp::NotEqual => None,
@@ -156,6 +155,21 @@ impl Condition {
             condition.sides = Some([left, right]);
         }
         condition
+    }
+
+    /// If it equates a value of one slot alone with a value of others: that slot, its side and the other side.
+    pub fn computed_keys(&self) -> impl Iterator<Item = (Slot, &Term, &Term)> {
+        let sides = self
+            .sides
+            .iter()
+            .filter(|_| self.term.subqueries.is_empty());
+        let sides = sides.flat_map(|[a, b]| [(a, b), (b, a)]);
+        sides.filter_map(|(own, other)| match own.reads[..] {
+            [slot] if !other.reads.is_empty() && !other.reads.contains(&slot) => {
+                Some((slot, own, other))
+            }
+            _ => None,
+        })
     }
 
     /// Whether it only tests labels, which costs less than reading a property.
@@ -179,7 +193,7 @@ impl Pattern {
 }
 
 impl<'q> Planner<'q> {
-    pub(super) fn compiled(&mut self, expr: &'q ast::Expr) -> Result<Term> {
+    pub(in crate::plan) fn compiled(&mut self, expr: &'q ast::Expr) -> Result<Term> {
         self.term(|it| it.expression(expr))
     }
 
@@ -230,16 +244,15 @@ impl<'q> Planner<'q> {
         pattern: &mut Pattern,
         expr: &'q ast::Expr,
     ) -> Result<()> {
-        if let ExprKind::Logical(LogicalOp::And, operands) = &expr.kind {
-            return operands
-                .iter()
-                .try_for_each(|it| self.add_predicate(pattern, it));
+        for conjunct in self.remaining_conjuncts(expr) {
+            if !filter_steps::apply(self, pattern, conjunct)? {
+                self.add_conjuncts(&mut pattern.conditions, conjunct)?;
+            }
         }
-        self.add_conjuncts(&mut pattern.conditions, expr)?;
-        self.add_step_condition(pattern, expr)
+        Ok(())
     }
 
-    pub(super) fn add_conjuncts(
+    pub(in crate::plan) fn add_conjuncts(
         &mut self,
         conditions: &mut Vec<Condition>,
         expr: &'q ast::Expr,
@@ -316,76 +329,6 @@ impl<'q> Planner<'q> {
         let set = self.slot("");
         let term = Term::binary(left, right, |a, b| Expr::Predicate(op, a, b.into(), set));
         Condition::new(term, fact(left, relation, right), text)
-    }
-
-    /// Tests `all(r IN relationships(p) WHERE ..)` and its kin at each step too, which prunes the search for paths.
-    fn add_step_condition(&mut self, pattern: &mut Pattern, expr: &'q ast::Expr) -> Result<()> {
-        let ExprKind::Quantified(quantifier @ (Quantifier::All | Quantifier::None), iteration) =
-            &expr.kind
-        else {
-            return Ok(());
-        };
-        let (Some(predicate), Some((slots, of_nodes))) = (
-            &iteration.predicate,
-            self.iterated_edges(pattern, &iteration.list),
-        ) else {
-            return Ok(());
-        };
-        if analysis::is_random(predicate) || analysis::any_part(predicate, &analysis::is_subquery) {
-            return Ok(());
-        }
-        for edge in pattern
-            .edges
-            .iter_mut()
-            .filter(|it| slots.contains(&it.slot))
-        {
-            let is_shortest = edge.is_shortest();
-            let filter = match &mut edge.kind {
-                EdgeKind::Variable(_, filter) => filter,
-                EdgeKind::Shortest(_, filter, selection) if selection.follows_conditions => filter,
-                _ => continue,
-            };
-            let (slot, tests) = match of_nodes {
-                true => (filter.node, &mut filter.on_node),
-                false => (filter.relationship, &mut filter.on_relationship),
-            };
-            let term =
-                self.with_variable(&iteration.variable.text, slot, |it| it.compiled(predicate))?;
-            // A shortest path runs after all nodes are bound.
-            let is_known = |it: &Slot| {
-                *it == slot
-                    || *it < pattern.first_slot
-                    || (is_shortest && pattern.node_numbers.contains_key(it))
-            };
-            if term.reads.iter().all(is_known) {
-                edge.reads
-                    .extend(term.reads.iter().filter(|&&it| it != slot));
-                tests.push(match quantifier {
-                    Quantifier::None => Expr::Unary(UnaryOp::Not, Box::new(term.expr)),
-                    _ => term.expr,
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// The slots of the edges whose relationships a list holds, or, with `true`, whose nodes.
-    fn iterated_edges(&self, pattern: &Pattern, list: &ast::Expr) -> Option<(Vec<Slot>, bool)> {
-        let slot = |expr: &ast::Expr| match &expr.kind {
-            ExprKind::Variable(name) => self.scope.variables.get(name.as_str()).copied(),
-            _ => None,
-        };
-        match &list.kind {
-            ExprKind::Function(call) if call.name == "nodes" || call.name == "relationships" => {
-                let path = slot(call.arguments.first()?)?;
-                let path = pattern.paths.iter().find(|it| it.slot == path)?;
-                Some((
-                    path.steps.iter().map(|it| it.0).collect(),
-                    call.name == "nodes",
-                ))
-            }
-            _ => Some((vec![slot(list)?], false)),
-        }
     }
 }
 

@@ -10,8 +10,9 @@ use super::{EdgeKind, Pattern};
 use crate::error::Result;
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{HashJoin, Op, Prefetch};
-use crate::plan::{Planner, Term, comma_separated, unsupported};
+use crate::plan::{Planner, Term, comma_separated, rules, unsupported};
 use crate::store::{Direction, Token};
+use crate::syntax::ast::Clause;
 
 /// Of more connected parts than this, only the first so many are compared for the next place.
 const COMPARED_PARTS_MAX: usize = 8;
@@ -32,7 +33,12 @@ pub(super) struct Emitter<'e, 'q> {
 }
 
 impl<'q> Planner<'q> {
-    pub(in crate::plan) fn plan_pattern(&mut self, pattern: Pattern) -> Result<()> {
+    pub(in crate::plan) fn plan_pattern(
+        &mut self,
+        mut pattern: Pattern,
+        later: &'q [Clause],
+    ) -> Result<()> {
+        rules::rewrite_pattern(self, &mut pattern, later)?;
         if self.plan_alternatives(&pattern)? {
             Ok(())
         } else {
@@ -87,6 +93,16 @@ impl Emitter<'_, '_> {
         }
         let rest = std::mem::take(&mut self.pending);
         self.filter(rest);
+        let deferred = std::mem::take(&mut self.pattern.deferred);
+        if !deferred.is_empty() {
+            let tests = deferred
+                .iter()
+                .map(|it| self.planner.place(it.term.clone()));
+            let op = Op::Filter(tests.collect());
+            self.planner.push(op, |planner| {
+                Vec::from_iter(deferred.iter().map(|it| planner.describe(it.text))).join(" AND ")
+            });
+        }
         Ok(())
     }
 
@@ -302,7 +318,9 @@ impl Emitter<'_, '_> {
             return Ok(false);
         }
         let keys = self.join_keys(part);
-        let is_filtered = order.cost > 10.0 * order.rows;
+        let is_hashed =
+            (order.steps.first()).is_some_and(|it| self.computed_key(it.node).is_some());
+        let is_filtered = order.cost > 10.0 * order.rows && !is_hashed;
         if keys.is_empty() && !(is_filtered && self.planner.frame.rows > 2.0) {
             return Ok(false);
         }
@@ -361,7 +379,11 @@ impl Emitter<'_, '_> {
         let is_known = |it: &Term| !it.reads.is_empty() && self.can_read(&it.reads);
         let keys = self.pending.iter().filter_map(|&at| {
             let condition = &self.pattern.conditions[at];
-            let [a, b] = condition.sides.as_ref()?;
+            // The join would report the error of a key.
+            let [a, b] = condition
+                .sides
+                .as_ref()
+                .filter(|_| !condition.is_lenient())?;
             let (build, probe) = [(a, b), (b, a)]
                 .into_iter()
                 .find(|it| is_own(it.0) && is_known(it.1))?;

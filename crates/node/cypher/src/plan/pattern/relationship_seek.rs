@@ -4,7 +4,6 @@ use super::EdgeKind;
 use super::access::lookup_operator;
 use super::conditions::{Attribute, Fact};
 use super::emit::Emitter;
-use super::statistics::constant_test;
 use crate::error::Result;
 use crate::plan::operator::{Ends, LookupKey, Op, Relation};
 use crate::schema::EntityKind;
@@ -104,6 +103,11 @@ impl Emitter<'_, '_> {
         fact: &Fact,
         bound: Option<&Fact>,
     ) -> Result<bool> {
+        let constant_test = |it: &Fact| {
+            it.relation
+                .test(self.planner.known_value(&it.value.expr)?)
+                .ok()?
+        };
         let (Some(mut test), bound @ (None | Some(Some(_)))) =
             (constant_test(fact), bound.map(constant_test))
         else {

@@ -92,7 +92,7 @@ impl<'q> Planner<'q> {
         for end in &known.ends {
             ends.node_number(self.read(*end));
         }
-        self.plan_pattern(ends)?;
+        self.plan_pattern(ends, &[])?;
 
         let mut order = Vec::from_iter(0..path.chain.steps.len());
         if is_reversed {
@@ -117,6 +117,7 @@ impl<'q> Planner<'q> {
                 types: Vec::new(),
                 reversed: is_reversed,
                 distinct_from: Vec::new(),
+                properties: Vec::new(),
             };
             let link = &path.chain.steps[at].link;
             let group = self.link_as_group((link, &declared, at), &known, &mut before)?;
