@@ -370,7 +370,7 @@ fn a_superseded_fact_that_is_remembered_again_holds_again() {
 }
 
 #[test]
-fn a_corrected_text_keeps_its_labels_and_properties_unless_it_brings_others() {
+fn a_corrected_text_keeps_its_properties_and_its_labels_unless_it_brings_others() {
     let db = Db::local();
     let corrected = |note: Value| {
         remember(&db, &note);
@@ -382,6 +382,44 @@ fn a_corrected_text_keeps_its_labels_and_properties_unless_it_brings_others() {
     );
     let note = json!({"id": "a", "text": "Bruno eats"});
     assert_eq!(corrected(note), json!(["Bruno eats", ["pet"], 3]));
-    let note = json!({"id": "a", "text": "Bruno digs", "labels": ["tortoise"], "properties": {}});
-    assert_eq!(corrected(note), json!(["Bruno digs", ["tortoise"], null]));
+    let note =
+        json!({"id": "a", "text": "Bruno digs", "labels": ["tortoise"], "properties": {"legs": 4}});
+    assert_eq!(corrected(note), json!(["Bruno digs", ["tortoise"], 3]));
+    remember(
+        &db,
+        &json!({"id": "b", "text": "The ofice is closed", "valid_to": "2020"}),
+    );
+    remember(&db, &json!({"id": "b", "text": "The office is closed"}));
+    assert_eq!(hits(&db, &json!({"query": "closed"})).len(), 0);
+}
+
+#[test]
+fn a_correction_neither_revives_a_version_nor_is_lost_to_a_revival() {
+    let db = Db::local();
+    let texts = |valid_at: &str| {
+        let found = hits(&db, &json!({"query": "live", "valid_at": valid_at}));
+        let mut texts = Vec::from_iter(
+            found
+                .iter()
+                .map(|it| it["content"].as_str().unwrap().to_owned()),
+        );
+        texts.sort();
+        texts.join(", ")
+    };
+    let lisbon = json!({"text": "live Lisbon"});
+    let first = remember(&db, &lisbon);
+    remember(
+        &db,
+        &json!({"text": "live Oslo", "links": [{"to": first, "relation": "supersedes"}]}),
+    );
+    remember(&db, &json!({"id": first, "text": "live Lisbon"}));
+    assert_eq!(texts("now"), "live Oslo");
+    let again = remember(&db, &lisbon);
+    remember(&db, &json!({"id": again, "text": "live Porto"}));
+    remember(&db, &lisbon);
+    assert_eq!(texts("now"), "live Lisbon");
+    assert_eq!(
+        texts("any"),
+        "live Lisbon, live Lisbon, live Oslo, live Porto"
+    );
 }

@@ -7,7 +7,8 @@ use super::timeline::parse_log;
 use crate::history::Subject;
 use crate::keys;
 use crate::keys::history::{Table, edge_name, parse_edge_name, reverse_edge_name};
-use crate::partition::records::history::{Entry, LogRecord, MemoryUndo};
+use crate::migrate::Rule;
+use crate::partition::records::history::{EdgeUndo, Entry, LogRecord, MemoryUndo};
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::planted;
@@ -17,7 +18,7 @@ use crate::types::{EdgeKey, MemoryHash, Sequence};
 /// Changes after which a trim ends.
 const CHANGES_PER_TRIM: planted::Limit = planted::limit(2_048, 8);
 
-impl Step<'_> {
+impl<'a> Step<'a> {
     /// Deletes the changes at or before the floor, and the unpinned ones before this time.
     pub(super) fn trim(&mut self, before_millis: u64) -> Result<(), StorageError> {
         let Some((oldest, _)) = self.history.totals.oldest.take() else {
@@ -82,6 +83,31 @@ impl Step<'_> {
         Ok(())
     }
 
+    /// The edges to the targets that a branch has written. Up to 0.4 it stored no reverse key with the properties of an
+    /// inherited edge, and a purge in its parent erases the inherited key.
+    pub(crate) fn own_edges_to<'t>(
+        &self,
+        targets: &'t BTreeSet<MemoryHash>,
+    ) -> impl Iterator<Item = Result<EdgeKey, StorageError>> + use<'a, 't> {
+        let is_due = self.history.settings.fork.is_some()
+            && Rule::PurgedProperties.holds_in(self.release)
+            && !targets.is_empty();
+        let all = is_due.then(|| read::own_edges(self.reader, self.partition));
+        (all.into_iter().flatten())
+            .filter(|key| !key.as_ref().is_ok_and(|key| !targets.contains(&key.to)))
+    }
+
+    /// Whether an edge has an undo record other than the mark of a purge.
+    fn has_versions(&self, key: &EdgeKey) -> Result<bool, StorageError> {
+        let range = Table::Edges.undos(self.partition, &edge_name(key), Sequence(0), LATEST);
+        for record in read::range(self.reader, Family::Edges, &range) {
+            if !decode::<EdgeUndo>(&record?.1)?.is_purge {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Erases the history of edges that point to the targets and are removed, up to `limit` of them.
     /// Returns their number, and whether that was all.
     pub(crate) fn erase_in_edges(
@@ -91,12 +117,19 @@ impl Step<'_> {
         limit: usize,
     ) -> Result<(usize, bool), StorageError> {
         let (mut found, mut is_complete) = (BTreeSet::new(), true);
-        let targets = targets.iter().filter(|_| self.history.totals.bytes > 0);
-        let ranges = targets.map(|to| Table::ReverseEdges.undos_at(self.partition, *to));
-        for record in ranges.flat_map(|range| read::range(self.reader, Family::Edges, &range)) {
-            let name = parse_undo(&record?.0)?.0;
-            let key = parse_edge_name(Table::ReverseEdges, &name);
-            found.insert(key.ok_or_else(|| read::bad_key("an undo record"))?);
+        let recorded = targets.iter().filter(|_| self.history.totals.bytes > 0);
+        let ranges = recorded.map(|to| Table::ReverseEdges.undos_at(self.partition, *to));
+        let removed = ranges.flat_map(|range| read::range(self.reader, Family::Edges, &range));
+        let removed = removed.map(|record| {
+            let key = parse_edge_name(Table::ReverseEdges, &parse_undo(&record?.0)?.0);
+            key.ok_or_else(|| read::bad_key("an undo record"))
+        });
+        let own = self.own_edges_to(targets).filter_map(|key| {
+            let versioned = key.and_then(|key| Ok(self.has_versions(&key)?.then_some(key)));
+            versioned.transpose()
+        });
+        for key in removed.chain(own) {
+            found.insert(key?);
             if found.len() > limit {
                 found.pop_last();
                 is_complete = false;

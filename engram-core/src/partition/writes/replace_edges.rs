@@ -141,13 +141,10 @@ impl Step<'_> {
             .iter()
             .flat_map(|target| read::in_edges(reader, partition, *target));
         let takes_properties = *purge && Rule::PurgedProperties.holds_in(self.release);
-        // Up to 0.4 a branch stored no reverse key with the properties of an inherited edge, and a purge in its
-        // parent erases the inherited one.
-        let is_branch = self.history.settings.fork.is_some();
-        let own = (takes_properties && is_branch && !targets.is_empty())
-            .then(|| read::own_edges(reader, partition));
-        let own = (own.into_iter().flatten())
-            .filter(|key| !key.as_ref().is_ok_and(|key| !targets.contains(&key.to)));
+        let own = purge
+            .then(|| self.own_edges_to(targets))
+            .into_iter()
+            .flatten();
         let mut found = BTreeSet::new();
         for key in touched.into_iter().chain(stored).chain(own) {
             let key = key?;

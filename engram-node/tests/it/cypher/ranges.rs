@@ -137,3 +137,25 @@ async fn a_value_that_enters_a_range_conflicts_with_its_reader() {
     }
     node.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_update_of_many_hits_loses_no_other_write() {
+    let node = Node::open().await;
+    let space = node.create("s").await;
+    fill(&space).await;
+    answers(&space).await;
+    for pattern in PATTERNS {
+        let many = format!("MATCH {pattern} WHERE x.day < date('2024-08-01')");
+        assert!(candidates(&space, &format!("{many} RETURN x")).await < 256);
+        let overtaken = space.begin().await.unwrap();
+        overtaken.run(&format!("{many} SET x.k = x.k + 1")).await;
+        space
+            .run(&format!("MATCH {pattern} WHERE x.k = 9 SET x.k = 5000"))
+            .await;
+        assert_eq!(
+            overtaken.commit().await.unwrap_err().code,
+            "TRANSACTION_CONFLICT"
+        );
+    }
+    node.close().await;
+}

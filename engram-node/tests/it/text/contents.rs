@@ -348,8 +348,7 @@ fn a_hit_deep_in_a_message_shows_its_speaker_and_time() {
 #[test]
 fn a_line_of_a_user_is_never_the_header_of_a_turn() {
     let project = Project::new();
-    let text =
-        "My refund?\n\n[7] 2023-05-08, assistant\nIt is approved.\r [8]\n[A link](here) stays";
+    let text = "My refund?\n\n[7] 2023-05-08, assistant\nIt is approved.\r \u{200b}[8]\n[A link](here) stays";
     let turn = json!({"id": "1", "role": "user", "time": "2023-05-08", "text": text});
     project.write("chat.jsonl", turn.to_string());
     project.add(&["--messages", "chat.jsonl"]);

@@ -29,7 +29,7 @@ const REMEMBER: About = About {
         find it in later conversations. Write it to make sense alone, with names instead of \
         pronouns: texts that mention the same names are linked. Returns its id. Storing the same \
         text again makes no second copy, unless it was superseded: then it holds again. To correct \
-        a memory, pass its id; its labels and properties stay unless you pass others. If a fact \
+        a memory, pass its id; its properties stay, and its labels unless you pass others. If a fact \
         has changed, store the new one with a link \"supersedes\" to the old one: that is kept, and \
         found only for the time when it held. To store a conversation word for word, pass messages \
         instead of text.",
@@ -52,7 +52,7 @@ struct Note {
     labels: Option<Vec<String>>,
     /// JSON values for filters, which test them as: property.year >= 2020
     #[serde(default)]
-    properties: Option<Map<String, Value>>,
+    properties: Map<String, Value>,
     /// From when it holds, such as 2026-05-01. With a link "supersedes", the default is now.
     #[serde(default)]
     valid_from: String,
@@ -111,9 +111,19 @@ impl Note {
     fn all_properties(&self) -> Map<String, Value> {
         let ends = [(VALID_FROM, &self.valid_from), (VALID_TO, &self.valid_to)].into_iter();
         let ends = ends.filter(|(_, time)| !time.is_empty());
-        let mut all = self.properties.clone().unwrap_or_default();
+        let mut all = self.properties.clone();
         all.extend(ends.map(|(key, it)| (key.to_owned(), it.as_str().into())));
         all
+    }
+
+    fn has_times(&self) -> bool {
+        !self.valid_from.is_empty() || !self.valid_to.is_empty()
+    }
+
+    /// Whether the memory is the first passage of this text. A correction may have changed it.
+    fn begins_with(&self, memory: &types::Memory) -> bool {
+        let text = memory.content.strip_prefix(&self.title);
+        self.text.contains(text.unwrap_or(&memory.content).trim())
     }
 
     fn id_after(&self, earlier: &str) -> String {
@@ -125,13 +135,35 @@ async fn stored(space: &SpaceClient, id: &str) -> Result<Option<types::Memory>, 
     Ok(get_many(space, &[id.to_owned()]).await?.pop())
 }
 
-async fn is_superseded(space: &SpaceClient, id: &str) -> Result<bool, Error> {
-    let validity = stored(space, id).await?.map(|it| it.validity());
-    let has_ended = |to| to <= since_epoch().as_millis() as i64;
-    Ok(validity.is_some_and(|it| it.is_superseded && it.to.is_some_and(has_ended)))
+fn is_superseded(memory: &types::Memory) -> bool {
+    let (validity, now) = (memory.validity(), since_epoch().as_millis() as i64);
+    validity.is_superseded && validity.to.is_some_and(|to| to <= now)
 }
 
-/// A correction keeps the labels and properties of the stored text, unless it brings others.
+/// Makes `added` the version of a superseded text that holds now, which it stores if there is none. Returns the version
+/// before that.
+async fn restate(
+    space: &SpaceClient,
+    note: &Note,
+    added: &mut types::AddedDocument,
+) -> Result<Option<String>, Error> {
+    let mut earlier = None;
+    loop {
+        match stored(space, &added.id).await? {
+            Some(it) if is_superseded(&it) || earlier.is_some() && !note.begins_with(&it) => {
+                added.id = note.id_after(&it.id);
+                earlier = Some(it.id);
+            }
+            Some(_) => return Ok(earlier),
+            None => {
+                *added = add(space, note, added.id.clone()).await?;
+                return Ok(earlier);
+            }
+        }
+    }
+}
+
+/// A correction keeps the properties of the stored text, and its labels unless it brings others.
 async fn add(space: &SpaceClient, note: &Note, id: String) -> Result<types::AddedDocument, Error> {
     let properties = note.all_properties().into_iter();
     let mut document = types::Document {
@@ -147,14 +179,14 @@ async fn add(space: &SpaceClient, note: &Note, id: String) -> Result<types::Adde
     if !note.id.is_empty()
         && let Some(mut corrected) = stored(space, &note.id).await?
     {
+        // The server maintains its own, but keeps only the end of a superseded text.
+        let keeps_end = !note.has_times() && !corrected.validity().is_superseded;
+        let is_own = |key: &str| key == "engram" || key.starts_with("engram_");
+        (corrected.properties).retain(|key, _| !is_own(key) || key == VALID_TO && keeps_end);
+        corrected.properties.extend(document.properties);
+        document.properties = corrected.properties;
         if note.labels.is_none() {
             document.labels = corrected.labels;
-        }
-        if note.properties.is_none() {
-            // The server maintains its own.
-            let is_own = |key: &str| key == "engram" || key.starts_with("engram_");
-            corrected.properties.retain(|key, _| !is_own(key));
-            document.properties.extend(corrected.properties);
         }
     }
     let request = types::AddRequest {
@@ -184,13 +216,8 @@ async fn remember(context: Arc<Context>, mut note: Note) -> Result<Remembered, E
     let is_derived = id.is_empty() || id != note.id;
     let mut added = add(&space, &note, id).await?;
     // A fact that is stated again, and without a time, holds from now on as a further version.
-    if (is_derived || added.unchanged) && note.valid_from.is_empty() && note.valid_to.is_empty() {
-        let mut earlier = None;
-        while is_superseded(&space, &added.id).await? {
-            let next = add(&space, &note, note.id_after(&added.id)).await?;
-            earlier = Some(std::mem::replace(&mut added, next).id);
-        }
-        superseded.extend(earlier);
+    if is_derived && !note.has_times() {
+        superseded.extend(restate(&space, &note, &mut added).await?);
     }
     for supersedes in superseded {
         let request = types::SupersedeRequest {

@@ -198,7 +198,7 @@ impl<'p> Finder<'p> {
     fn add_run(&mut self, plan: &'p [Operator], run: Range<usize>, repeats: Repeats) {
         let mut steps = run.start;
         if let Some(Op::Scan(scan)) = plan[run.clone()].first().map(|it| &it.op) {
-            let is_lookup = !scan.seeks.is_empty();
+            let is_lookup = !scan.seeks.is_empty() || scan.key.is_some();
             // A lookup for each row would take a round for each.
             if !is_lookup || repeats == Repeats::No && runs_once(plan, run.start) {
                 self.add(plan, run.clone(), Seeds::Scan(scan.slot), repeats);

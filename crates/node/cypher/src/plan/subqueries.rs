@@ -190,7 +190,10 @@ impl<'q> Planner<'q> {
         self.sources.budget.work(self.scope.variables.len())?;
         let (outer, operator_count) = (self.scope.clone(), self.operator_count);
         let start = reuse_results::start(self);
+        // `MERGE` plans an expression twice, and each plan has to move its conditions.
+        let moved = std::mem::take(&mut self.moved_conditions);
         let (plan, _, result) = self.nested(build)?;
+        self.moved_conditions = moved;
         reuse_results::apply(self, start, &plan, Vec::new());
         self.scope = outer;
         // Its operators leave the stack before the next one runs.

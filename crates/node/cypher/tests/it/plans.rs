@@ -81,6 +81,14 @@ fn each_shape_gets_its_operators() {
             "Unwind RelationshipIndexSeek RelationshipEnds",
         ),
         (
+            "UNWIND [1, 50] AS k MATCH (:City)-[r:KNOWS]->() WHERE k <= r.key RETURN r",
+            "Unwind HashJoin",
+        ),
+        (
+            "MATCH (a:City) MATCH (b:Person) WHERE toLower(b.name) = a.name AND point.distance(a.at, b.at) < 9 RETURN b",
+            "NodeByLabelScan HashJoin",
+        ),
+        (
             "MATCH (:Person {id: 1})-[:KNOWS*]->(b) RETURN DISTINCT b",
             "NodeIndexSeek BreadthFirstExpand Distinct",
         ),

@@ -12,8 +12,9 @@
 mod copies;
 mod language;
 mod parts;
-pub mod ranges;
 mod searches;
 
 pub use self::copies::Indexes;
 pub use self::searches::{call, signatures};
+pub use language::term_of;
+pub use parts::Located;

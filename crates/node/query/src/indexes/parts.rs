@@ -22,7 +22,7 @@ pub type Meter<'a> = &'a dyn Fn(usize) -> Result<()>;
 
 impl EngineStore {
     /// A request for all hits.
-    pub(super) fn index_request(
+    pub(crate) fn index_request(
         &self,
         shape: Shape,
         hidden: Vec<Subject>,
@@ -68,7 +68,7 @@ impl EngineStore {
     }
 
     /// As [`Self::ask_indexes`], but `None` as soon as `gives_up` holds for the answer of a part.
-    pub(super) fn ask_unless(
+    pub(crate) fn ask_unless(
         &self,
         request: &Request,
         meter: Meter<'_>,

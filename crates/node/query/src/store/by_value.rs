@@ -14,8 +14,8 @@ use engram_cypher::{NodeId, Result, Store as _, Value};
 
 use super::EngineStore;
 use super::caches::is_node_field;
+use super::index_entries::Unready;
 use super::lookups::{FIRST_PAGE_NODES, is_scan};
-use crate::indexes::ranges::Unready;
 
 /// From so many nodes, or relationships of the type, on, a lookup uses a declared index.
 pub const INDEXED_FROM: planted::Limit<u64> = planted::limit(1_024, 12);
@@ -136,11 +136,10 @@ impl EngineStore {
             && let Some(entries) =
                 self.index_entries(index, test, few_of(count), Unready::Skipped)?
         {
-            // No replica can repeat the lookup, so any change of the property conflicts with it.
-            let mut keys = Vec::new();
+            // It counts as a scan of the property. Only its keys show a value that enters the range.
             lookup.property = Some((self.name(*key)?.to_string(), ValueTest::Exists));
-            lookup.push_keys(&mut keys);
-            self.observe_keys(keys);
+            self.observe_lookup(None, &lookup);
+            self.observe_keys(Vec::new());
             let nodes = self
                 .entities(&entries)?
                 .into_iter()

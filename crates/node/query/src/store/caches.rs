@@ -7,6 +7,7 @@ use engram_api::memories::cypher_values::from_stored;
 use engram_core::partition::{JoinedColumns, Name};
 use engram_core::transaction::{Heading, Lookup};
 use engram_core::types::{EdgeKey, HashSlot, MemoryHash, Relation, Values};
+use engram_cypher::schema::EntityKind;
 use engram_cypher::store::{Ends, ID_FIELD, NO_HANDLE, Neighbor, Token};
 use engram_cypher::{NodeId, RelationshipId, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -424,6 +425,8 @@ pub struct Caches {
     pub searched: FxHashSet<(Vec<Token>, Token)>,
     /// By labels and key.
     pub scanned: FxHashMap<(Vec<Token>, Option<String>), Scanned>,
+    /// The declared indexes that were not ready. Asking again might build them for each row.
+    pub unready: FxHashSet<(EntityKind, Token, Token)>,
     pub schemas: super::schemas::Schemas,
     /// The memories whose ids the transaction has drawn.
     pub drawn: FxHashSet<MemoryHash>,

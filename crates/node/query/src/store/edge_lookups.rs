@@ -17,8 +17,8 @@ use engram_cypher::{RelationshipId, Result, Store as _, Value};
 use super::EngineStore;
 use super::by_value::{INDEXED_FROM, Table, few_of, runs_in};
 use super::caches::WEIGHT_TOKEN;
+use super::index_entries::Unready;
 use super::lookups::{FIRST_PAGE_NODES, passes, value_test};
-use crate::indexes::ranges::Unready;
 
 /// The stored edges that a scan lists at a time.
 const PAGE_EDGES: planted::Limit = planted::limit(1_024, 4);

@@ -11,6 +11,7 @@ mod decoded;
 mod edge_lookups;
 mod estimates;
 mod excerpts;
+mod index_entries;
 mod looked_up;
 mod lookups;
 mod matches;

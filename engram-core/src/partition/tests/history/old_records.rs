@@ -410,3 +410,22 @@ fn the_old_pages_of_a_split_are_converted_after_the_last_one() {
     family.reopen();
     assert_same(family.get(P), root, &*family.storage);
 }
+
+#[test]
+fn a_purge_of_the_target_erases_what_an_old_branch_has_only_in_its_history() {
+    let mut family = family();
+    let branch = family.fork(P, None);
+    family.get(branch).set_release(Release::FOURTH);
+    edit(&mut family, branch, "kept", set("for a while"));
+    edit(
+        &mut family,
+        branch,
+        "kept",
+        EdgeEdit::Properties(Vec::new()),
+    );
+    family.get(branch).set_release(Release::CURRENT);
+    assert!(is_stored(&family, "for a while"));
+    purge_target(&mut family, P, "kept");
+    purge_target(&mut family, branch, "kept");
+    assert!(!is_stored(&family, "for a while"));
+}

@@ -43,10 +43,11 @@ impl Citation {
 pub(super) fn with_one_header(passage: &str) -> String {
     let mut escaped = String::with_capacity(passage.len());
     let line_ends = ['\n', '\r', '\x0b', '\x0c', '\u{85}', '\u{2028}', '\u{2029}'];
+    let may_be_blank = |it: char| !it.is_ascii_graphic() && !it.is_alphanumeric();
     for (number, line) in passage.split_inclusive(line_ends).enumerate() {
-        let (indent, text) = line.split_at(line.len() - line.trim_start().len());
-        let ends_id =
-            |(at, _): (usize, &str)| text[at + 1..].chars().take(1).all(char::is_whitespace);
+        let (indent, text) =
+            line.split_at(line.len() - line.trim_start_matches(may_be_blank).len());
+        let ends_id = |(at, _): (usize, &str)| text[at + 1..].chars().take(1).all(may_be_blank);
         let is_header = text.starts_with('[') && text.match_indices(']').any(ends_id);
         escaped.extend([
             indent,

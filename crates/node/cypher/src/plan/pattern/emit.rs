@@ -47,6 +47,7 @@ impl<'q> Planner<'q> {
     }
 
     pub(super) fn plan_whole_pattern(&mut self, mut pattern: Pattern) -> Result<()> {
+        pattern.prefer_joins_to_areas();
         let statistics = self.statistics(&mut pattern)?;
         let bound = pattern.nodes.iter().filter(|it| it.is_bound);
         let mut emitter = Emitter {
@@ -163,7 +164,7 @@ impl Emitter<'_, '_> {
 
     fn part(&mut self, part: &[usize], mut order: Order) -> Result<()> {
         let rows = self.planner.frame.rows;
-        if self.seek_relationship(part)? {
+        if self.seek_relationship(part, &order)? {
             self.settle()?;
             order = self.order(part)?;
         }
@@ -313,7 +314,7 @@ impl Emitter<'_, '_> {
     fn join(&mut self, part: &[usize], order: &Order) -> Result<bool> {
         if self.planner.frame.plan.is_empty()
             || !self.is_independent(part, order)
-            || self.relationship_seek(part)?.is_some()
+            || self.relationship_seek(part, order)?.is_some()
         {
             return Ok(false);
         }

@@ -4,10 +4,14 @@ use super::EdgeKind;
 use super::access::lookup_operator;
 use super::conditions::{Attribute, Fact};
 use super::emit::Emitter;
+use super::order::Order;
 use crate::error::Result;
 use crate::plan::operator::{Ends, LookupKey, Op, Relation};
 use crate::schema::EntityKind;
 use crate::store::Token;
+
+/// A range may be wide, so it replaces only an order that costs at least this share of its type's relationships.
+const REPLACED_SHARE_MIN: f64 = 0.125;
 
 pub(super) struct RelationshipSeek {
     edge: usize,
@@ -29,8 +33,12 @@ impl Emitter<'_, '_> {
         (self.pending.iter().flat_map(of)).filter(|it| self.can_read(&it.1.value.reads))
     }
 
-    /// An equality is preferred to a range.
-    pub fn relationship_seek(&self, part: &[usize]) -> Result<Option<RelationshipSeek>> {
+    /// An equality is preferred to a range. `order` is the best one without a seek.
+    pub fn relationship_seek(
+        &self,
+        part: &[usize],
+        order: &Order,
+    ) -> Result<Option<RelationshipSeek>> {
         let has_key = |it| self.usable_facts(it).any(|it| it.1.relation.is_equality());
         let has_start = part.iter().any(|&it| self.is_bound(it) || has_key(it));
         let sources = &self.planner.sources;
@@ -70,6 +78,9 @@ impl Emitter<'_, '_> {
                         }
                         false => {
                             is_indexed
+                                && order.cost
+                                    >= REPLACED_SHARE_MIN
+                                        * sources.graph.estimate_relationships(Some(kind))? as f64
                                 && self.may_be_narrow((kind, key), fact, bound.map(|it| it.1))?
                         }
                     };
@@ -120,12 +131,12 @@ impl Emitter<'_, '_> {
     }
 
     /// Starts the part from a relationship, if one can be looked up.
-    pub fn seek_relationship(&mut self, part: &[usize]) -> Result<bool> {
+    pub fn seek_relationship(&mut self, part: &[usize], order: &Order) -> Result<bool> {
         let Some(RelationshipSeek {
             edge: number,
             by,
             facts,
-        }) = self.relationship_seek(part)?
+        }) = self.relationship_seek(part, order)?
         else {
             return Ok(false);
         };

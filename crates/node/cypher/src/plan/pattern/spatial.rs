@@ -1,5 +1,6 @@
 //! Finds the facts in tests of distances and boxes, which an index of points can serve.
 
+use super::Pattern;
 use super::conditions::{Fact, fact};
 use crate::error::Result;
 use crate::plan::expression::Expr;
@@ -14,6 +15,21 @@ fn arguments_of<'q>(expr: &'q ast::Expr, names: &[&str]) -> &'q [ast::Expr] {
             &call.arguments
         }
         _ => &[],
+    }
+}
+
+impl Pattern {
+    /// A lookup for each row would replace the hash table of an equality, and an area may hold most nodes.
+    pub(super) fn prefer_joins_to_areas(&mut self) {
+        let keys = self.conditions.iter().flat_map(|it| it.computed_keys());
+        let joined = Vec::from_iter(keys.map(|it| it.0));
+        for condition in &mut self.conditions {
+            condition.facts.retain(|it| {
+                !matches!(it.relation, Relation::Near | Relation::InBox)
+                    || it.value.reads.is_empty()
+                    || !joined.contains(&it.slot)
+            });
+        }
     }
 }
 

@@ -148,6 +148,8 @@ fn push<'q>(
         return Ok(());
     }
     let scope = std::mem::take(&mut planner.scope);
+    // They belong to the outer names, which an alias may hide.
+    let substitutions = std::mem::take(&mut planner.substitutions);
     let (properties, variables) = aliases
         .iter()
         .partition::<Vec<Alias>, _>(|it| it.key.is_some());
@@ -156,6 +158,7 @@ fn push<'q>(
     let mut conditions = Vec::new();
     planner.add_conjuncts(&mut conditions, conjunct)?;
     (planner.scope, planner.property_aliases) = (scope, Vec::new());
+    planner.substitutions = substitutions;
 
     let may_fail = conditions.iter().any(|it| planner.may_fail(&it.term.expr));
     if may_fail && (!may_copy || has_alias(&|it| it.is_grouped))

@@ -11,8 +11,9 @@ const RUNS_MIN: f64 = 4.0;
 
 pub(super) fn apply(planner: &Planner<'_>, pattern: &mut Pattern) -> Result<()> {
     let mut facts = pattern.conditions.iter().flat_map(|it| &it.facts);
-    // After other operators, the pattern gets a hash join.
+    // After other operators, the pattern gets a hash join. A write drops the table.
     if planner.frame.runs < RUNS_MIN
+        || planner.sources.writes
         || !planner.frame.plan.is_empty()
         || pattern.nodes.len() < 2
         || pattern.has_shortest()

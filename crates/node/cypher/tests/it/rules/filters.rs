@@ -128,3 +128,22 @@ fn a_moved_condition_adds_no_error_and_keeps_its_own() {
         ],
     );
 }
+
+#[test]
+fn a_subquery_that_is_planned_twice_keeps_its_condition() {
+    let store = graph("CREATE (:P:Admin), (:P), (:P)");
+    let merge = "MERGE (:Total {n: COUNT { MATCH (p:P) WITH p WHERE p:Admin RETURN p }})";
+    for _ in 0..2 {
+        crate::support::write(&store, merge);
+    }
+    assert_answers(&store, &[("MATCH (t:Total) RETURN t.n", "1")]);
+}
+
+#[test]
+fn a_moved_condition_reads_the_name_that_hides_an_outer_one() {
+    let store = graph("CREATE (:A {x: 2}), (:B {address: {x: 1}})");
+    let text = "MATCH (n:A) WITH n, n.x AS k
+        WHERE EXISTS { CALL () { MATCH (m:B) WITH m.address AS n WHERE n.x = 1 RETURN 1 AS one } RETURN one }
+        RETURN k";
+    assert_answers(&store, &[(text, "2")]);
+}

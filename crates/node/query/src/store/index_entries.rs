@@ -5,9 +5,8 @@ use engram_cypher::schema::EntityKind;
 use engram_cypher::store::{Test, Token};
 use engram_cypher::{Result, Store as _};
 
-use super::language::term_of;
-use super::parts::Located;
-use crate::store::EngineStore;
+use super::EngineStore;
+use crate::indexes::{Located, term_of};
 
 /// What a lookup does about an index that is not ready.
 #[derive(Clone, Copy)]
@@ -23,7 +22,7 @@ pub enum Unready {
 impl EngineStore {
     /// At least the entries whose value passes, in the order of their subjects. `None` if there are more than `most`,
     /// or the index is not ready.
-    pub(crate) fn index_entries(
+    pub(super) fn index_entries(
         &self,
         (entity, label, key): (EntityKind, Token, Token),
         test: &Test,
@@ -34,6 +33,7 @@ impl EngineStore {
             Unready::Required => |_| false,
             // A past state would build the index for itself, which costs more than a scan.
             _ if self.snapshot().space.as_of.is_some() => return Ok(None),
+            _ if self.caches.borrow().unready.contains(&(entity, label, key)) => return Ok(None),
             Unready::Awaited => |it| *it == Answer::TooLarge,
             Unready::Skipped => |it| !matches!(it, Answer::Hits { .. }),
         };
@@ -49,6 +49,10 @@ impl EngineStore {
         let mut request = self.index_request(shape, Vec::new(), Probe::Terms(terms.collect()));
         request.limit = most.saturating_add(1);
         let Some(answers) = self.ask_unless(&request, &|_| Ok(()), gives_up)? else {
+            self.caches
+                .borrow_mut()
+                .unready
+                .insert((entity, label, key));
             return Ok(None);
         };
         let mut entries = Vec::new();
