@@ -15,6 +15,6 @@ mod parts;
 mod searches;
 
 pub use self::copies::Indexes;
+pub use self::language::term_of;
+pub use self::parts::Located;
 pub use self::searches::{call, signatures};
-pub use language::term_of;
-pub use parts::Located;
