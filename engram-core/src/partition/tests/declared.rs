@@ -319,7 +319,7 @@ fn a_crash_and_a_purge_keep_the_entries_and_their_links() {
     assert_eq!(search(&driven, equal(true, "new")).len(), 1);
     assert_eq!(search(&driven, nearest(-9.0)), [memory(7)]);
     assert_eq!(search(&driven, nearest(1_234.0)), [memory(1_234)]);
-    assert_eq!(ANALYSED.get(), 5, "two questions and three entries");
+    assert_eq!(ANALYSED.get(), 3, "only the changed entries");
 
     let held = |driven: &Driven| {
         let files = driven.files.contents().clone();
@@ -389,7 +389,7 @@ fn the_job_builds_what_the_schema_declares_before_its_first_use() {
         found(&driven.partition.graph_view(None), equal(false, "red")),
         [memory(3)]
     );
-    assert_eq!(ANALYSED.get(), 1, "only the question");
+    assert_eq!(ANALYSED.get(), 0, "the job has done all");
 
     driven.partition.discard_declared();
     assert_eq!(

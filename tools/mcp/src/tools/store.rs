@@ -49,7 +49,7 @@ struct Note {
     id: String,
     /// Tags for filters, which test them as: label = "work"
     #[serde(default)]
-    labels: Option<Vec<String>>,
+    labels: Vec<String>,
     /// JSON values for filters, which test them as: property.year >= 2020
     #[serde(default)]
     properties: Map<String, Value>,
@@ -103,10 +103,6 @@ struct Remembered {
 impl Reply for Remembered {}
 
 impl Note {
-    fn labels(&self) -> &[String] {
-        self.labels.as_deref().unwrap_or_default()
-    }
-
     /// With the ends of the validity.
     fn all_properties(&self) -> Map<String, Value> {
         let ends = [(VALID_FROM, &self.valid_from), (VALID_TO, &self.valid_to)].into_iter();
@@ -171,7 +167,7 @@ async fn add(space: &SpaceClient, note: &Note, id: String) -> Result<types::Adde
         text: note.text.clone(),
         title: note.title.clone(),
         format: types::DocumentFormat::Markdown.into(),
-        labels: note.labels().to_vec(),
+        labels: note.labels.clone(),
         properties: properties.map(|(key, value)| (key, value.into())).collect(),
         single_hit: true,
         ..Default::default()
@@ -185,7 +181,7 @@ async fn add(space: &SpaceClient, note: &Note, id: String) -> Result<types::Adde
         (corrected.properties).retain(|key, _| !is_own(key) || key == VALID_TO && keeps_end);
         corrected.properties.extend(document.properties);
         document.properties = corrected.properties;
-        if note.labels.is_none() {
+        if note.labels.is_empty() {
             document.labels = corrected.labels;
         }
     }
@@ -266,7 +262,7 @@ async fn check(space: &SpaceClient, note: &Note) -> Result<(), Error> {
     if note.text.trim().is_empty() {
         return invalid("the text is empty; to remove a memory, use forget");
     }
-    check_reserved(&note.id, note.labels())?;
+    check_reserved(&note.id, &note.labels)?;
     at_most("links", note.links.len(), ITEMS_MAX, "items")?;
     if !(note.links.iter()).all(|link| (1..=RELATION_NAME_BYTES).contains(&link.relation.len())) {
         return invalid(&format!(
@@ -295,12 +291,12 @@ async fn remember_messages(space: &SpaceClient, note: Note) -> Result<Remembered
         return Err(Error::Invalid(message.to_owned()));
     }
     at_most("messages", note.messages.len(), ITEMS_MAX, "items")?;
-    let (labels, properties) = (note.labels().to_vec(), note.all_properties());
+    let properties = note.all_properties();
     let (mut messages, mut has_text) = (Vec::new(), false);
     for (number, message) in (1..).zip(note.messages) {
         let invalid = |why| Error::Invalid(format!("message {number}: {why}"));
         let mut message = types::ChatMessage::from_json(message.into()).map_err(invalid)?;
-        message.labels.extend_from_slice(&labels);
+        message.labels.extend_from_slice(&note.labels);
         (message.properties).extend(
             properties
                 .iter()

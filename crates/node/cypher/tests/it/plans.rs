@@ -82,7 +82,7 @@ fn each_shape_gets_its_operators() {
         ),
         (
             "UNWIND [1, 50] AS k MATCH (:City)-[r:KNOWS]->() WHERE k <= r.key RETURN r",
-            "Unwind HashJoin",
+            "Unwind NodeByLabelScan Expand",
         ),
         (
             "MATCH (a:City) MATCH (b:Person) WHERE toLower(b.name) = a.name AND point.distance(a.at, b.at) < 9 RETURN b",
