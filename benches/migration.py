@@ -15,7 +15,8 @@ from typing import Any
 from runner.nodes import environment, start_node
 
 BATCH = 20_000
-LIMIT = f"--memory-limit-bytes={2 << 30}"
+TIMEOUT = "--request-timeout-millis=600000"
+LIMITS = (f"--memory-limit-bytes={2 << 30}", TIMEOUT)
 # After the conversion of the partitions has begun.
 KILL_SECONDS = (0.1, 1, 3)
 
@@ -29,7 +30,7 @@ SAMPLE = """UNWIND range(0, 7000) AS i MATCH (a {_id: 'n' + i})-[r]->(b)
 
 
 def call(binary: Path, *words: str) -> Any:
-    command = [str(binary), *words, "--output=json", "--timeout=10m"]
+    command = [str(binary), *words, "--output=json", "--deadline=10m"]
     done = subprocess.run(command, check=True, stdout=subprocess.PIPE, env=environment())
     return json.loads(done.stdout)
 
@@ -61,7 +62,7 @@ def state(binary: Path, endpoint: str, cursor: str) -> dict[str, Any]:
 def kill_while_converting(binary: Path, data: Path, seconds: float) -> bool:
     """Returns whether the conversion was unfinished."""
     ports = [f"--{it}=127.0.0.1:0" for it in ("listen", "peer-listen", "http-listen")]
-    command = [str(binary), "start", f"--data-dir={data}", LIMIT, *ports]
+    command = [str(binary), "start", f"--data-dir={data}", *LIMITS, *ports]
     with subprocess.Popen(command, stderr=subprocess.PIPE, env=environment()) as node:
         log = node.stderr or []
         next(it for it in log if b"converting the partitions" in it)
@@ -85,7 +86,7 @@ def main() -> int:
     ):
         data = Path(scratch, "data")
         leave_unpushed(old, f"--endpoint={hub.client}", f"--local={data}")
-        with start_node(old, data) as node:
+        with start_node(old, data, TIMEOUT) as node:
             cursor = fill(old, f"--endpoint={node.client}", nodes)
             before = state(old, f"--endpoint={node.client}", cursor)
         for seconds in KILL_SECONDS:
@@ -93,7 +94,7 @@ def main() -> int:
                 break
             print(f"killed after {seconds} s of the conversion")
         began = time.monotonic()
-        with start_node(new, data, LIMIT, stop_cleanly=True) as node:
+        with start_node(new, data, *LIMITS, stop_cleanly=True) as node:
             print(f"started after {time.monotonic() - began:.1f} s")
             after = state(new, f"--endpoint={node.client}", cursor)
         hub.process.terminate()
