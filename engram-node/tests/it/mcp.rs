@@ -391,6 +391,12 @@ fn a_corrected_text_keeps_its_properties_and_its_labels_unless_it_brings_others(
     );
     remember(&db, &json!({"id": "b", "text": "The office is closed"}));
     assert_eq!(hits(&db, &json!({"query": "closed"})).len(), 0);
+    let links = [json!({"to": "b", "relation": "supersedes"})];
+    remember(
+        &db,
+        &json!({"id": "b", "text": "The office is open", "links": links}),
+    );
+    assert_eq!(hits(&db, &json!({"query": "open"})).len(), 1);
 }
 
 #[test]
@@ -415,11 +421,8 @@ fn a_correction_neither_revives_a_version_nor_is_lost_to_a_revival() {
     remember(&db, &json!({"id": first, "text": "live Lisbon"}));
     assert_eq!(texts("now"), "live Oslo");
     let again = remember(&db, &lisbon);
-    remember(&db, &json!({"id": again, "text": "live Porto"}));
+    remember(&db, &json!({"id": again, "text": "live"}));
     remember(&db, &lisbon);
     assert_eq!(texts("now"), "live Lisbon");
-    assert_eq!(
-        texts("any"),
-        "live Lisbon, live Lisbon, live Oslo, live Porto"
-    );
+    assert_eq!(texts("any"), "live, live Lisbon, live Lisbon, live Oslo");
 }

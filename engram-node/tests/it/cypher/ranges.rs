@@ -70,7 +70,7 @@ pub async fn answers(reader: &impl Ask) -> Vec<Value> {
 }
 
 /// The rows that the first lookup or scan of a statement yields.
-async fn candidates(space: &SpaceClient, statement: &str) -> u64 {
+async fn candidates(space: &impl Ask, statement: &str) -> u64 {
     let plan = space.run(&format!("PROFILE {statement}")).await.plan;
     let is_source = |it: &&v1::PlanOperator| it.name.ends_with("Seek") || it.name.ends_with("Scan");
     plan.iter().find(is_source).and_then(|it| it.rows).unwrap()
@@ -97,6 +97,13 @@ async fn an_index_finds_what_a_scan_finds_in_every_state() {
         ),
         (1_200, 5)
     );
+
+    // Each statement of a transaction decides anew, so none of them builds a table.
+    let reader = space.begin().await.unwrap();
+    let unindexed = "MATCH (x) WHERE x.day > date('2027-04-01') RETURN x";
+    for _ in 0..10 {
+        assert_eq!(candidates(&reader, unindexed).await, 1_200);
+    }
 
     let past = space.as_of(&space.cursor().await.unwrap());
     let change = "MATCH (n:Event {k: 700})-[r]->(), (m:Event {k: 0}), (gone:Event {k: 1})

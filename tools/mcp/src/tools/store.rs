@@ -116,10 +116,20 @@ impl Note {
         !self.valid_from.is_empty() || !self.valid_to.is_empty()
     }
 
-    /// Whether the memory is the first passage of this text. A correction may have changed it.
-    fn begins_with(&self, memory: &types::Memory) -> bool {
-        let text = memory.content.strip_prefix(&self.title);
-        self.text.contains(text.unwrap_or(&memory.content).trim())
+    /// Whether the memory has this text, or its first passage. A correction may have changed it.
+    fn is_stored_in(&self, memory: &types::Memory) -> bool {
+        let is_whole = memory
+            .json_properties()
+            .get("engram")
+            .is_some_and(|it| it["chunks"] == 1);
+        let untitled = memory
+            .content
+            .strip_prefix(&self.title)
+            .unwrap_or(&memory.content);
+        [memory.content.as_str(), untitled].iter().any(|passage| {
+            let rest = self.text.trim().strip_prefix(passage.trim());
+            rest.is_some_and(|it| it.is_empty() || !is_whole)
+        })
     }
 
     fn id_after(&self, earlier: &str) -> String {
@@ -136,27 +146,27 @@ fn is_superseded(memory: &types::Memory) -> bool {
     validity.is_superseded && validity.to.is_some_and(|to| to <= now)
 }
 
-/// Makes `added` the version of a superseded text that holds now, which it stores if there is none. Returns the version
-/// before that.
+/// Stores a text under a derived id, or else as the next version that holds now. Also returns the version before that.
 async fn restate(
     space: &SpaceClient,
     note: &Note,
-    added: &mut types::AddedDocument,
-) -> Result<Option<String>, Error> {
-    let mut earlier = None;
-    loop {
+    mut id: String,
+) -> Result<(types::AddedDocument, Option<String>), Error> {
+    if id.is_empty() {
+        let added = add(space, note, id).await?;
         match stored(space, &added.id).await? {
-            Some(it) if is_superseded(&it) || earlier.is_some() && !note.begins_with(&it) => {
-                added.id = note.id_after(&it.id);
-                earlier = Some(it.id);
-            }
-            Some(_) => return Ok(earlier),
-            None => {
-                *added = add(space, note, added.id.clone()).await?;
-                return Ok(earlier);
-            }
+            Some(it) if is_superseded(&it) => id = it.id,
+            _ => return Ok((added, None)),
         }
     }
+    let mut earlier = None;
+    while let Some(it) = stored(space, &id).await?
+        && (is_superseded(&it) || !note.is_stored_in(&it))
+    {
+        id = note.id_after(&it.id);
+        earlier = Some(it.id);
+    }
+    Ok((add(space, note, id).await?, earlier))
 }
 
 /// A correction keeps the properties of the stored text, and its labels unless it brings others.
@@ -172,8 +182,8 @@ async fn add(space: &SpaceClient, note: &Note, id: String) -> Result<types::Adde
         single_hit: true,
         ..Default::default()
     };
-    if !note.id.is_empty()
-        && let Some(mut corrected) = stored(space, &note.id).await?
+    if !document.id.is_empty()
+        && let Some(mut corrected) = stored(space, &document.id).await?
     {
         // The server maintains its own, but keeps only the end of a superseded text.
         let keeps_end = !note.has_times() && !corrected.validity().is_superseded;
@@ -210,11 +220,12 @@ async fn remember(context: Arc<Context>, mut note: Note) -> Result<Remembered, E
         _ => note.id.clone(),
     };
     let is_derived = id.is_empty() || id != note.id;
-    let mut added = add(&space, &note, id).await?;
     // A fact that is stated again, and without a time, holds from now on as a further version.
-    if is_derived && !note.has_times() {
-        superseded.extend(restate(&space, &note, &mut added).await?);
-    }
+    let (added, earlier) = match is_derived && !note.has_times() {
+        true => Box::pin(restate(&space, &note, id)).await?,
+        false => (add(&space, &note, id).await?, None),
+    };
+    superseded.extend(earlier);
     for supersedes in superseded {
         let request = types::SupersedeRequest {
             id: added.id.clone(),

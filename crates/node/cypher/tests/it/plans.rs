@@ -89,6 +89,10 @@ fn each_shape_gets_its_operators() {
             "NodeByLabelScan HashJoin",
         ),
         (
+            "UNWIND $points AS p MATCH (b:Person)-[:KNOWS]->(c) WHERE b.age = c.age AND point.distance(p, b.at) < 9 RETURN b",
+            "Unwind NodeIndexSeek Expand",
+        ),
+        (
             "MATCH (:Person {id: 1})-[:KNOWS*]->(b) RETURN DISTINCT b",
             "NodeIndexSeek BreadthFirstExpand Distinct",
         ),

@@ -74,14 +74,14 @@ impl EngineStore {
         if !is_long {
             return Ok(None);
         }
-        let is_repeated = lookups > LOOKUPS_BEFORE_TABLE.get();
-        if let Some(label) = label.filter(|_| !is_repeated || self.snapshot().is_local())
+        // A table that does not fit into the caches would be built for each lookup.
+        let wants_table = lookups > LOOKUPS_BEFORE_TABLE.get() && self.caches.borrow().floods == 0;
+        if let Some(label) = label.filter(|_| !wants_table || self.snapshot().is_local())
             && let Some(found) = self.indexed_nodes(label, predicate)?
         {
             return Ok(Some(found));
         }
-        // A table that does not fit into the caches would be built for each lookup.
-        if !is_repeated || self.caches.borrow().floods > 0 {
+        if !wants_table {
             return Ok(None);
         }
         let table = self.table(&selection.labels, predicate.key)?;

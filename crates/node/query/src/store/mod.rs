@@ -151,6 +151,8 @@ impl EngineStore {
         caches.counts.clear();
         caches.matches.clear();
         caches.narrow_scans = 0;
+        caches.scanned.clear();
+        caches.unready.clear();
         (self.memory).shrink(self.handles.borrow().bytes() + caches.bytes);
     }
 

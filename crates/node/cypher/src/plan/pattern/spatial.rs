@@ -22,6 +22,16 @@ impl Pattern {
     /// A lookup for each row would replace the hash table of an equality, and an area may hold most nodes.
     pub(super) fn prefer_joins_to_areas(&mut self) {
         let keys = self.conditions.iter().flat_map(|it| it.computed_keys());
+        // Nodes that edges may connect are matched together, and never joined.
+        let is_alone = |slot| {
+            (self.edges.iter()).all(|it| {
+                [it.left, it.right]
+                    .iter()
+                    .all(|end| self.nodes[*end].slot != slot)
+            })
+        };
+        let keys =
+            keys.filter(|it| is_alone(it.0) || it.2.reads.iter().all(|it| *it < self.first_slot));
         let joined = Vec::from_iter(keys.map(|it| it.0));
         for condition in &mut self.conditions {
             condition.facts.retain(|it| {
