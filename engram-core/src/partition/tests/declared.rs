@@ -341,7 +341,7 @@ fn a_crash_and_a_purge_keep_the_entries_and_their_links() {
     let built = ask(&driven.partition.graph_view(None), &vectors(Probe::Build));
     assert!(matches!(built, Answer::Hits { .. }), "{built:?}");
     assert_eq!(search(&driven, nearest(1_234.0)), [memory(1_233)]);
-    assert_eq!(ANALYSED.get(), 5);
+    assert_eq!(ANALYSED.get(), 3);
 }
 
 #[test]

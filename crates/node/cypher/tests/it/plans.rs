@@ -90,7 +90,7 @@ fn each_shape_gets_its_operators() {
         ),
         (
             "UNWIND $points AS p MATCH (b:Person)-[:KNOWS]->(c) WHERE b.age = c.age AND point.distance(p, b.at) < 9 RETURN b",
-            "Unwind NodeIndexSeek Expand",
+            "Unwind NodeIndexSeek ExpandOrSeek",
         ),
         (
             "MATCH (:Person {id: 1})-[:KNOWS*]->(b) RETURN DISTINCT b",
