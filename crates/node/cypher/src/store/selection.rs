@@ -94,7 +94,7 @@ impl Test {
             Self::Equals(value) => vec![only(value)],
             Self::In(values) => values.iter().map(only).collect(),
             Self::Range(Bound::Unbounded, Bound::Unbounded) | Self::IsNotNull => {
-                vec![0..=u128::MAX]
+                vec![KeyRange::new(0, u128::MAX)]
             }
             Self::Range(low, high) => Vec::from_iter(keys_between(end_of(low), end_of(high))),
             Self::StartsWith(prefix) => vec![keys_with_prefix(prefix)],
