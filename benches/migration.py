@@ -64,7 +64,8 @@ def kill_while_converting(binary: Path, data: Path, seconds: float) -> bool:
     ports = [f"--{it}=127.0.0.1:0" for it in ("listen", "peer-listen", "http-listen")]
     command = [str(binary), "start", f"--data-dir={data}", *LIMITS, *ports]
     with subprocess.Popen(command, stderr=subprocess.PIPE, env=environment()) as node:
-        log = node.stderr or []
+        log = node.stderr
+        assert log is not None
         next(it for it in log if b"converting the partitions" in it)
         time.sleep(seconds)
         node.kill()
