@@ -426,3 +426,29 @@ fn a_correction_neither_revives_a_version_nor_is_lost_to_a_revival() {
     assert_eq!(texts("now"), "live Lisbon");
     assert_eq!(texts("any"), "live, live Lisbon, live Lisbon, live Oslo");
 }
+
+#[test]
+fn a_text_that_is_remembered_again_overwrites_no_correction() {
+    let db = Db::local();
+    let long = String::from_iter((0..300).map(|it| format!("Step {it} of the walk.\r\n\r\n")));
+    let notes = [
+        json!({"text": "Tea at five", "labels": ["b", "a"], "properties": {"cups": [1, 2.5]}}),
+        json!({"text": "Lunch at five", "title": "Lunch", "valid_from": "2020"}),
+        json!({"text": format!("\u{feff}# Walk\r\n{long}Home at five"), "title": "Walk"}),
+    ];
+    for note in notes {
+        let first = remember(&db, &note);
+        assert_eq!(remember(&db, &note), first);
+        let mut correction = note.clone();
+        correction["id"] = first.as_str().into();
+        correction["text"] = note["text"].as_str().unwrap().replace("five", "six").into();
+        remember(&db, &correction);
+        let again = remember(&db, &note);
+        assert_ne!(again, first);
+        assert_eq!(remember(&db, &note), again);
+    }
+    let query = json!({"query": "six", "mode": "keyword", "valid_at": "any"});
+    let corrected = hits(&db, &query).into_iter();
+    let has_six = |it: &Value| it["content"].as_str().unwrap().ends_with("at six");
+    assert_eq!(corrected.filter(has_six).count(), 3);
+}

@@ -1,10 +1,13 @@
 //! Engram's own tools that write: `remember` and `forget`.
 
 use std::collections::HashSet;
+use std::iter::once;
 use std::sync::Arc;
 
 use engram_client::{SpaceClient, types};
-use engram_types::time::{SUPERSEDES, VALID_FROM, VALID_TO, version_id};
+use engram_types::model::Values;
+use engram_types::text::document::{PARTS, PROPERTY, derived_id};
+use engram_types::time::{SUPERSEDES, VALID_FROM, VALID_TO, normalise_validity, version_id};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -116,20 +119,14 @@ impl Note {
         !self.valid_from.is_empty() || !self.valid_to.is_empty()
     }
 
-    /// Whether the memory has this text, or its first passage. A correction may have changed it.
-    fn is_stored_in(&self, memory: &types::Memory) -> bool {
-        let is_whole = memory
-            .json_properties()
-            .get("engram")
-            .is_some_and(|it| it["chunks"] == 1);
-        let untitled = memory
-            .content
-            .strip_prefix(&self.title)
-            .unwrap_or(&memory.content);
-        [memory.content.as_str(), untitled].iter().any(|passage| {
-            let rest = self.text.trim().strip_prefix(passage.trim());
-            rest.is_some_and(|it| it.is_empty() || !is_whole)
-        })
+    /// The id that the server would derive. `None` for properties that it refuses.
+    fn first_id(&self) -> Option<String> {
+        let exact = |(key, it)| Some((key, types::Value::from(it).try_into().ok()?));
+        let mut values: Values =
+            (self.all_properties().into_iter().map(exact)).collect::<Option<_>>()?;
+        normalise_validity(&mut Default::default(), &mut values).ok()?;
+        let labels = self.labels.iter().cloned().collect();
+        Some(derived_id(&self.title, &self.text, &labels, &values))
     }
 
     fn id_after(&self, earlier: &str) -> String {
@@ -146,25 +143,47 @@ fn is_superseded(memory: &types::Memory) -> bool {
     validity.is_superseded && validity.to.is_some_and(|to| to <= now)
 }
 
-/// Stores a text under a derived id, or else as the next version that holds now. Also returns the version before that.
+/// Whether the stored text that begins with `first` is no longer the note's.
+async fn is_corrected(
+    space: &SpaceClient,
+    note: &Note,
+    first: &types::Memory,
+) -> Result<bool, Error> {
+    let untitled = |it: &str| it.strip_prefix(&note.title).unwrap_or(it).trim().to_owned();
+    let marks = first.json_properties().remove(PROPERTY).unwrap_or_default();
+    if marks["chunks"] == 1 {
+        let text = note.text.trim();
+        return Ok(first.content.trim() != text && untitled(&first.content) != text);
+    }
+    let hashes = marks[PARTS].as_str().unwrap_or_default().split_whitespace();
+    let ids = Vec::from_iter(hashes.map(|it| format!("{}#{it}", first.id)));
+    let later = get_many(space, &ids).await?;
+    let rest = once(first)
+        .chain(&later)
+        .try_fold(note.text.as_str(), |rest, passage| {
+            Some(rest.split_once(&untitled(&passage.content))?.1)
+        });
+    Ok(rest.is_none())
+}
+
+/// Stores a text under a derived id, unless that would overwrite a correction or leave the text superseded. It then
+/// takes a further id. Also returns the version that it follows.
 async fn restate(
     space: &SpaceClient,
     note: &Note,
     mut id: String,
 ) -> Result<(types::AddedDocument, Option<String>), Error> {
-    if id.is_empty() {
-        let added = add(space, note, id).await?;
-        match stored(space, &added.id).await? {
-            Some(it) if is_superseded(&it) => id = it.id,
-            _ => return Ok((added, None)),
-        }
-    }
-    let mut earlier = None;
-    while let Some(it) = stored(space, &id).await?
-        && (is_superseded(&it) || !note.is_stored_in(&it))
+    let mut next = Some(id.clone())
+        .filter(|it| !it.is_empty())
+        .or_else(|| note.first_id());
+    // A fact with a time holds for that time. One without holds from now on.
+    let (is_timeless, mut earlier) = (!note.has_times(), None);
+    while let Some(taken) = next
+        && let Some(it) = stored(space, &taken).await?
+        && (is_timeless && is_superseded(&it) || is_corrected(space, note, &it).await?)
     {
         id = note.id_after(&it.id);
-        earlier = Some(it.id);
+        (next, earlier) = (Some(id.clone()), is_timeless.then_some(it.id));
     }
     Ok((add(space, note, id).await?, earlier))
 }
@@ -220,8 +239,7 @@ async fn remember(context: Arc<Context>, mut note: Note) -> Result<Remembered, E
         _ => note.id.clone(),
     };
     let is_derived = id.is_empty() || id != note.id;
-    // A fact that is stated again, and without a time, holds from now on as a further version.
-    let (added, earlier) = match is_derived && !note.has_times() {
+    let (added, earlier) = match is_derived {
         true => Box::pin(restate(&space, &note, id)).await?,
         false => (add(&space, &note, id).await?, None),
     };

@@ -1,5 +1,7 @@
 //! How the chunks of a document are marked.
 
+use std::collections::BTreeSet;
+
 use crate::model::{Memory, MemoryId, Value, Values};
 
 /// The property that says which document a chunk belongs to, and where in it.
@@ -12,10 +14,27 @@ pub const SINGLE_HIT: &str = "single_hit";
 /// Its field that is true if the chunk links to the names of its own scope.
 pub const SCOPED: &str = "scoped";
 
+/// The field of the first chunk with the hashes in the ids of the others. A sync finds the winner's chunks by it.
+pub const PARTS: &str = "parts";
+
 /// Its field with the page on which the chunk begins, from 1, if the document has pages.
 pub const PAGE: &str = "page";
 /// The property by which a document that is added gives the first line of each page, such as `"1 40 77"`.
 pub const PAGES: &str = "engram_pages";
+
+/// The hash in the ids and marks of chunks. It is stored, so it must not change.
+#[must_use]
+pub fn digest(parts: &impl serde::Serialize) -> String {
+    let bytes = postcard::to_vec(parts)
+        .unwrap_or_else(|error| panic!("plain values are encodable: {error}"));
+    blake3::hash(&bytes).to_hex()[..32].to_owned()
+}
+
+/// The id of a document that names none.
+#[must_use]
+pub fn derived_id(title: &str, text: &str, labels: &BTreeSet<String>, values: &Values) -> String {
+    digest(&(title, text, labels, values))
+}
 
 /// The id under which a search returns a chunk, unless that is its own.
 #[must_use]

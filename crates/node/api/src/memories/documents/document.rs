@@ -7,7 +7,9 @@ use engram_core::edges::SOURCE;
 use engram_core::filter::Filter;
 use engram_core::limits::{LABELS_MAX, MEMORY_ID_BYTES_MAX};
 use engram_core::scope::{Scope, id_in};
-use engram_core::text::document::{DOCUMENT, PROPERTY, SCOPED, SINGLE_HIT, is_blank};
+use engram_core::text::document::{
+    DOCUMENT, PARTS, PROPERTY, SCOPED, SINGLE_HIT, derived_id, digest, is_blank,
+};
 use engram_core::text::{self, NAME_LABEL, NameLink};
 use engram_core::time::{SUPERSEDED, VALID_FROM, VALID_TO, Validity, normalise_validity};
 use engram_core::types::{MemoryId, Relation, Unit, Value, Values, check_parts, values_bytes};
@@ -58,8 +60,6 @@ pub(crate) const POSITION: &str = "chunk";
 /// The field of the first chunk with the number of chunks.
 pub const CHUNKS: &str = "chunks";
 
-/// The field of the first chunk with the hashes in the ids of the others. A sync finds the winner's chunks by it.
-pub(super) const PARTS: &str = "parts";
 /// Chunks of a document whose first one lists the others.
 const LISTED_CHUNKS_MAX: usize = 2_048;
 
@@ -129,12 +129,6 @@ pub struct PlannedChunk {
     pub content: String,
     edges: Vec<OutEdge>,
     pub names: Vec<MemoryId>,
-}
-
-fn digest(parts: &impl serde::Serialize) -> String {
-    let bytes = postcard::to_vec(parts)
-        .unwrap_or_else(|error| panic!("plain values are encodable: {error}"));
-    blake3::hash(&bytes).to_hex()[..32].to_owned()
 }
 
 /// The filter that finds the chunks of a document.
@@ -289,7 +283,7 @@ impl Document {
         let names = take_given(&labels, &mut properties);
         input::check_values(&properties)?;
         let id = match given.id.is_empty() {
-            true => digest(&(&given.title, &given.text, &labels, &properties)),
+            true => derived_id(&given.title, &given.text, &labels, &properties),
             false => plain(scope, &given.id).to_owned(),
         };
         if engram_core::derivation::is_name_id(&id) {
