@@ -432,16 +432,20 @@ fn a_text_that_is_remembered_again_overwrites_no_correction() {
     let db = Db::local();
     let long = String::from_iter((0..300).map(|it| format!("Step {it} of the walk.\r\n\r\n")));
     let notes = [
-        json!({"text": "Tea at five", "labels": ["b", "a"], "properties": {"cups": [1, 2.5]}}),
-        json!({"text": "Lunch at five", "title": "Lunch", "valid_from": "2020"}),
-        json!({"text": format!("\u{feff}# Walk\r\n{long}Home at five"), "title": "Walk"}),
+        json!({"text": "Tea at six or five", "labels": ["b", "a"], "properties": {"cups": [1, 2.5]}}),
+        json!({"text": "Lunch at six or five", "title": "Lunch", "valid_from": "2020"}),
+        json!({"text": format!("\u{feff}# Walk\r\n{long}Home at six or five"), "title": "Walk"}),
     ];
     for note in notes {
         let first = remember(&db, &note);
         assert_eq!(remember(&db, &note), first);
         let mut correction = note.clone();
         correction["id"] = first.as_str().into();
-        correction["text"] = note["text"].as_str().unwrap().replace("five", "six").into();
+        correction["text"] = note["text"]
+            .as_str()
+            .unwrap()
+            .replace(" or five", "")
+            .into();
         remember(&db, &correction);
         let again = remember(&db, &note);
         assert_ne!(again, first);

@@ -1,12 +1,11 @@
 //! Engram's own tools that write: `remember` and `forget`.
 
 use std::collections::HashSet;
-use std::iter::once;
 use std::sync::Arc;
 
 use engram_client::{SpaceClient, types};
 use engram_types::model::Values;
-use engram_types::text::document::{PARTS, PROPERTY, derived_id};
+use engram_types::text::document::{PROPERTY, TEXT, derived_id, text_digest};
 use engram_types::time::{SUPERSEDES, VALID_FROM, VALID_TO, normalise_validity, version_id};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -129,6 +128,14 @@ impl Note {
         Some(derived_id(&self.title, &self.text, &labels, &values))
     }
 
+    /// Whether the stored text that begins with `first` is another. Some writes leave no digest, or an outdated one.
+    fn differs_from(&self, first: &types::Memory) -> bool {
+        let marks = first.json_properties().remove(PROPERTY).unwrap_or_default();
+        let passage = (first.content.strip_prefix(&self.title)).unwrap_or(&first.content);
+        (marks.get(TEXT)).is_some_and(|it| *it != text_digest(&self.title, &self.text))
+            || !self.text.contains(passage.trim())
+    }
+
     fn id_after(&self, earlier: &str) -> String {
         version_id(&format!("{}\n{}", self.title, self.text), earlier)
     }
@@ -141,29 +148,6 @@ async fn stored(space: &SpaceClient, id: &str) -> Result<Option<types::Memory>, 
 fn is_superseded(memory: &types::Memory) -> bool {
     let (validity, now) = (memory.validity(), since_epoch().as_millis() as i64);
     validity.is_superseded && validity.to.is_some_and(|to| to <= now)
-}
-
-/// Whether the stored text that begins with `first` is no longer the note's.
-async fn is_corrected(
-    space: &SpaceClient,
-    note: &Note,
-    first: &types::Memory,
-) -> Result<bool, Error> {
-    let untitled = |it: &str| it.strip_prefix(&note.title).unwrap_or(it).trim().to_owned();
-    let marks = first.json_properties().remove(PROPERTY).unwrap_or_default();
-    if marks["chunks"] == 1 {
-        let text = note.text.trim();
-        return Ok(first.content.trim() != text && untitled(&first.content) != text);
-    }
-    let hashes = marks[PARTS].as_str().unwrap_or_default().split_whitespace();
-    let ids = Vec::from_iter(hashes.map(|it| format!("{}#{it}", first.id)));
-    let later = get_many(space, &ids).await?;
-    let rest = once(first)
-        .chain(&later)
-        .try_fold(note.text.as_str(), |rest, passage| {
-            Some(rest.split_once(&untitled(&passage.content))?.1)
-        });
-    Ok(rest.is_none())
 }
 
 /// Stores a text under a derived id, unless that would overwrite a correction or leave the text superseded. It then
@@ -180,7 +164,7 @@ async fn restate(
     let (is_timeless, mut earlier) = (!note.has_times(), None);
     while let Some(taken) = next
         && let Some(it) = stored(space, &taken).await?
-        && (is_timeless && is_superseded(&it) || is_corrected(space, note, &it).await?)
+        && (is_timeless && is_superseded(&it) || note.differs_from(&it))
     {
         id = note.id_after(&it.id);
         (next, earlier) = (Some(id.clone()), is_timeless.then_some(it.id));

@@ -14,8 +14,8 @@ pub const SINGLE_HIT: &str = "single_hit";
 /// Its field that is true if the chunk links to the names of its own scope.
 pub const SCOPED: &str = "scoped";
 
-/// The field of the first chunk with the hashes in the ids of the others. A sync finds the winner's chunks by it.
-pub const PARTS: &str = "parts";
+/// The field of the first chunk with the [`text_digest`] of the complete document. Earlier releases wrote none.
+pub const TEXT: &str = "text";
 
 /// Its field with the page on which the chunk begins, from 1, if the document has pages.
 pub const PAGE: &str = "page";
@@ -28,6 +28,12 @@ pub fn digest(parts: &impl serde::Serialize) -> String {
     let bytes = postcard::to_vec(parts)
         .unwrap_or_else(|error| panic!("plain values are encodable: {error}"));
     blake3::hash(&bytes).to_hex()[..32].to_owned()
+}
+
+/// Tells whether a document has this text, which its chunks do not show exactly.
+#[must_use]
+pub fn text_digest(title: &str, text: &str) -> String {
+    digest(&(title, text.trim()))
 }
 
 /// The id of a document that names none.

@@ -8,7 +8,7 @@ use engram_core::filter::Filter;
 use engram_core::limits::{LABELS_MAX, MEMORY_ID_BYTES_MAX};
 use engram_core::scope::{Scope, id_in};
 use engram_core::text::document::{
-    DOCUMENT, PARTS, PROPERTY, SCOPED, SINGLE_HIT, derived_id, digest, is_blank,
+    DOCUMENT, PROPERTY, SCOPED, SINGLE_HIT, TEXT, derived_id, digest, is_blank, text_digest,
 };
 use engram_core::text::{self, NAME_LABEL, NameLink};
 use engram_core::time::{SUPERSEDED, VALID_FROM, VALID_TO, Validity, normalise_validity};
@@ -60,6 +60,8 @@ pub(crate) const POSITION: &str = "chunk";
 /// The field of the first chunk with the number of chunks.
 pub const CHUNKS: &str = "chunks";
 
+/// The field of the first chunk with the hashes in the ids of the others. A sync finds the winner's chunks by it.
+pub(super) const PARTS: &str = "parts";
 /// Chunks of a document whose first one lists the others.
 const LISTED_CHUNKS_MAX: usize = 2_048;
 
@@ -106,6 +108,7 @@ pub struct Document {
     format_number: i32,
     /// Changes whenever the document would be stored differently.
     pub digest: String,
+    text_digest: String,
     labels: BTreeSet<String>,
     properties: Values,
     /// The mark [`GIVEN`].
@@ -309,6 +312,7 @@ impl Document {
             id: input::memory_id("the document's id", &id)?,
             former_ids,
             digest: digest(&(parts, settings, &entities, &triples)),
+            text_digest: text_digest(&given.title, &given.text),
             // After the digest, which covers the pages too.
             pages: Pages::take(&mut properties),
             title: given.title,
@@ -533,6 +537,7 @@ impl Document {
     pub fn completed(&self, first: &Values, chunks: usize) -> Values {
         let mut marks = first.clone();
         marks.insert(COMPLETE.into(), Value::Text(self.digest.clone()));
+        marks.insert(TEXT.into(), Value::Text(self.text_digest.clone()));
         marks.insert(CHUNKS.into(), Value::Integer(chunks as i128));
         marks
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{Expected, Op, OutEdge, Update};
 use engram_core::device_sync::DeviceId;
-use engram_core::text::document::{DOCUMENT, PARTS, PROPERTY};
+use engram_core::text::document::{DOCUMENT, PROPERTY};
 use engram_core::text::is_name_link;
 use engram_core::types::{MemoryHash, MemoryId, Unit, Value};
 use engram_core::walk::Heading;
@@ -18,7 +18,7 @@ use crate::base::token::Positions;
 use crate::memories::MemoriesRoom;
 use crate::memories::documents::chunks_at;
 use crate::memories::documents::document::{
-    CHUNK_DIGEST, CHUNKS, POSITION, claim_link, is_first_chunk, mark, marks_of, position,
+    CHUNK_DIGEST, CHUNKS, PARTS, POSITION, claim_link, is_first_chunk, mark, marks_of, position,
 };
 use crate::memories::purge::parsed;
 
