@@ -62,6 +62,10 @@ fn timeless(mut value: Value) -> Value {
                 // The request and the file that a message came with.
                 fields.retain(|key, _| key != "run" && key != "source");
             }
+            if fields.contains_key("complete") {
+                // The documents of the old pack have no digest of their text.
+                fields.remove("text");
+            }
             fields.values_mut().for_each(|it| *it = timeless(it.take()));
         }
         Value::Array(items) => items.iter_mut().for_each(|it| *it = timeless(it.take())),
