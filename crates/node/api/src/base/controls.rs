@@ -3,7 +3,7 @@
 use engram_cluster::control::plane::ControlError;
 use engram_cluster::control::{ControlCommand, ControlReply};
 use engram_cluster::routing::Deadline;
-use engram_core::types::NodeId;
+use engram_core::types::{NodeId, Release};
 use futures::future::BoxFuture;
 
 use super::Base;
@@ -16,14 +16,33 @@ impl Base {
         command: ControlCommand,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<ControlReply, ControlFailure>> {
-        let (plane, wait) = (&self.inner.controls, deadline.left(self.seams()));
         Box::pin(async move {
-            let reply = plane.execute(command, wait).await;
-            reply.map_err(|error| ControlFailure {
-                unknown: matches!(error, ControlError::Unknown { .. }),
-                leader: plane.leader().filter(|_| !plane.is_cut_off()),
-                reason: error.to_string(),
-            })
+            // A request may precede the node's own attempt, and a space keeps the rules under which it was created.
+            let to = Release::OLDEST_RUNNING;
+            if self.router().map().release < to
+                && !matches!(command, ControlCommand::FinishUpgrade { .. })
+            {
+                let upgrade = self.execute_control(ControlCommand::FinishUpgrade { to }, deadline);
+                upgrade.await.map_err(|it| ControlFailure {
+                    unknown: false,
+                    ..it
+                })?;
+            }
+            self.execute_control(command, deadline).await
+        })
+    }
+
+    async fn execute_control(
+        &self,
+        command: ControlCommand,
+        deadline: Deadline,
+    ) -> Result<ControlReply, ControlFailure> {
+        let plane = &self.inner.controls;
+        let reply = plane.execute(command, deadline.left(self.seams())).await;
+        reply.map_err(|error| ControlFailure {
+            unknown: matches!(error, ControlError::Unknown { .. }),
+            leader: plane.leader().filter(|_| !plane.is_cut_off()),
+            reason: error.to_string(),
         })
     }
 

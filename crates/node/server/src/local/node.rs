@@ -292,3 +292,43 @@ async fn lead_all_groups(server: &Server, seams: &Seams) -> bool {
         seams.clock.sleep(READY_PAUSE).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use engram_proto::v1;
+
+    use super::*;
+
+    /// A request may arrive before the node's own attempt to leave the old release, which this node never makes.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_space_that_is_created_at_once_after_an_upgrade_has_the_current_rules() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut config = config(directory.path()).unwrap();
+        let seams = Seams {
+            net: Arc::new(NoNetwork),
+            version: "0.3.0",
+            ..os::seams(resources::plan(&mut config))
+        };
+        let storage = open_store(&seams, directory.path()).unwrap().unwrap();
+        let (_connections, attached) = Attached::local(storage);
+        let embedders = Arc::new(Configured::with_any_model(&config.embedding, seams.clone()));
+        let starting =
+            server::start_attached_with_embedders(config, seams.clone(), attached, embedders);
+        let server = Box::pin(starting).await.unwrap();
+        assert!(lead_all_groups(&server, &seams).await);
+        assert_eq!(server.plane().map().release.to_string(), "0.3");
+
+        let request = v1::CreateSpaceRequest {
+            name: "early".into(),
+            dimension: 2,
+            ..Default::default()
+        };
+        let deadline = (server.services.base.router()).deadline(Duration::from_secs(60));
+        let creating = server.services.admin.create_space(request, deadline);
+        Box::pin(creating).await.unwrap();
+        let map = server.plane().map();
+        let space = map.spaces.values().next().unwrap();
+        assert!(space.extensions.numbering.is_short);
+        Box::pin(server.stop()).await;
+    }
+}
