@@ -299,23 +299,28 @@ mod tests {
 
     use super::*;
 
-    /// A request may arrive before the node's own attempt to leave the old release, which this node never makes.
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_space_that_is_created_at_once_after_an_upgrade_has_the_current_rules() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut config = config(directory.path()).unwrap();
+    /// Unlike [`Node::start`], it makes no attempt to leave an old release.
+    async fn start_as(version: &'static str, path: &Path) -> (Server, Connections) {
+        let mut config = config(path).unwrap();
         let seams = Seams {
             net: Arc::new(NoNetwork),
-            version: "0.3.0",
+            version,
             ..os::seams(resources::plan(&mut config))
         };
-        let storage = open_store(&seams, directory.path()).unwrap().unwrap();
-        let (_connections, attached) = Attached::local(storage);
+        let (connections, attached) = Attached::local(open_store(&seams, path).unwrap().unwrap());
         let embedders = Arc::new(Configured::with_any_model(&config.embedding, seams.clone()));
         let starting =
             server::start_attached_with_embedders(config, seams.clone(), attached, embedders);
         let server = Box::pin(starting).await.unwrap();
         assert!(lead_all_groups(&server, &seams).await);
+        (server, connections)
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_space_that_is_created_at_once_after_an_upgrade_has_the_current_rules() {
+        let directory = tempfile::tempdir().unwrap();
+        Box::pin(start_as("0.3.0", directory.path()).await.0.stop()).await;
+        let (server, _connections) = start_as(env!("CARGO_PKG_VERSION"), directory.path()).await;
         assert_eq!(server.plane().map().release.to_string(), "0.3");
 
         let request = v1::CreateSpaceRequest {
