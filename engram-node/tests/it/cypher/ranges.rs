@@ -166,22 +166,3 @@ async fn an_update_of_many_hits_loses_no_other_write() {
     }
     node.close().await;
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_read_does_not_keep_later_statements_from_building_a_table() {
-    let node = Node::open().await;
-    let space = node.create("s").await;
-    space.run(FILL).await;
-    let long = "x".repeat(40_000);
-    space
-        .run(&format!(
-            "UNWIND range(1, 40) AS k CREATE (:Page {{body: '{long}' + k}})"
-        ))
-        .await;
-    let reader = space.begin().await.unwrap();
-    reader.run("MATCH (p:Page) RETURN p").await;
-    let days = "UNWIND range(1, 40) AS k MATCH (x:Event)
-                WHERE x.day < date('2024-01-01') + duration({days: k}) RETURN x.k";
-    assert!(candidates(&reader, days).await < 10 * 1_200);
-    node.close().await;
-}

@@ -404,7 +404,7 @@ pub struct Caches {
     pub bytes: usize,
     /// What `bytes` was after the last trim.
     trimmed_bytes: usize,
-    /// How often one read of the statement has filled half of the room.
+    /// How often one read has filled half of the room.
     pub floods: u32,
     pub type_lists: Vec<(Vec<Token>, Arc<[String]>)>,
     /// By type and key.

@@ -150,7 +150,7 @@ impl EngineStore {
         caches.trim(RESTING_CACHE_BYTES);
         caches.counts.clear();
         caches.matches.clear();
-        (caches.narrow_scans, caches.floods) = (0, 0);
+        caches.narrow_scans = 0;
         caches.scanned.clear();
         caches.unready.clear();
         (self.memory).shrink(self.handles.borrow().bytes() + caches.bytes);
