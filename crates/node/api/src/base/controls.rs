@@ -17,7 +17,8 @@ impl Base {
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<ControlReply, ControlFailure>> {
         Box::pin(async move {
-            // A request may precede the node's own attempt, and a space keeps the rules under which it was created.
+            // After an upgrade, a request may arrive before the starting node has raised the cluster's release.
+            // A space that it created would keep the old release's rules for ever.
             let to = Release::OLDEST_RUNNING;
             if self.router().map().release < to
                 && !matches!(command, ControlCommand::FinishUpgrade { .. })
