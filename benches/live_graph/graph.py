@@ -1,6 +1,7 @@
 """What describes a graph of this benchmark: its files, its indexes and its statements."""
 
 import random
+import re
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
@@ -63,7 +64,8 @@ class Graph:
 
 def bound(text: str, **values: object) -> Statement:
     """Gives the statement only the parameters that it uses, because Ladybug refuses others."""
-    return Statement(text, {key: it for key, it in values.items() if f"${key}" in text})
+    named = re.findall(r"\$(\w+)", text)
+    return Statement(text, {key: it for key, it in values.items() if key in named})
 
 
 def all_bound(texts: dict[str, str], **values: object) -> dict[str, Statement]:

@@ -1,6 +1,7 @@
 """A graph in FalkorDB, which listens on loopback and syncs each write to disk."""
 
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -59,7 +60,7 @@ def converted(workload: Workload, directory: Path) -> list[str]:
     arguments = []
     for table in tables.read(workload):
         header = [it.replace("STRING[]", "ARRAY") for it in table.header]
-        header = [it.replace(":LABEL", ":IGNORE") for it in header]
+        header = [re.sub(":LABEL|:DATETIME", ":IGNORE", it) for it in header]
         lists = [at for at, it in enumerate(header) if it.endswith(":ARRAY")]
         by_name = defaultdict(list)
         for row in table.rows:

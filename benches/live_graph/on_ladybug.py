@@ -17,7 +17,6 @@ from .graph import Graph, Statement
 def loaded(graph: Graph, directory: Path) -> Iterator[Engine]:
     cores = len(os.sched_getaffinity(0))
     with closing(Ladybug(graph.workload, directory, cores, seconds=0)) as peer:
-        peer.file.unlink()
         # Taken first, so that our choice of indexes cannot ease the target for disk.
         disk = disk_bytes(directory)
         for label, key in graph.indexes:

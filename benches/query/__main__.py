@@ -1,4 +1,4 @@
-"""Checks Cypher's answers, and times it beside Ladybug, `remember` and igraph.
+"""Checks Cypher's answers, and times it beside `remember` and igraph.
 
 It fails on a wrong answer or an error. The report says which times meet their targets.
 """
@@ -6,17 +6,16 @@ It fails on a wrong answer or an error. The report says which times meet their t
 import argparse
 import os
 import sys
-import tempfile
 from dataclasses import replace
 from pathlib import Path
 
 from runner.needs import data_directory
 from runner.report import Report
 
-from . import algorithms, answers, indexes, procedures, reads, workloads, writes
+from . import algorithms, answers, indexes, procedures, workloads, writes
 from .workloads import Workload
 
-PARTS = ("answers", "reads", "writes", "indexes", "algorithms")
+PARTS = ("answers", "writes", "indexes", "algorithms")
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -27,7 +26,6 @@ def parse_arguments() -> argparse.Namespace:
     add("--queries", nargs="+", metavar="NAME", help="only these, such as short-1 or q6")
     add("--copies", type=int, default=10, help="size of the generated graphs; 1 skips the large")
     add("--seconds", type=float, default=1, help="of turns for each read; a write gets five times")
-    add("--limit", type=float, default=5, help="seconds that one timed read may take")
     add("--nodes", type=int, default=10_000, help="in the smaller of the two vector indexes")
     add("--cores", type=int, help="keep both engines and the client on this many (default: all)")
     add("--algorithms", type=Path, metavar="PROGRAM", help="the example of engram-cypher")
@@ -38,10 +36,9 @@ def parse_arguments() -> argparse.Namespace:
     if (
         options.copies < 1
         or options.nodes < 100
-        or options.limit <= 0
         or (options.cores is not None and options.cores < 1)
     ):
-        parser.error("--copies, --limit and --cores must be positive, and --nodes at least 100")
+        parser.error("--copies and --cores must be positive, and --nodes at least 100")
     return options
 
 
@@ -59,11 +56,6 @@ def run(part: str, options: argparse.Namespace, data: Path, report: Report) -> N
     if part == "answers":
         counts = (workloads.lsqb(data, it) for it in ("example", "sf0.003"))
         answers.run(binary, selected(options.queries, workloads.snb(data), *counts), report)
-    elif part == "reads":
-        timed = selected(options.queries, workloads.snb(data), workloads.lsqb(data, "sf0.003"))
-        settings = reads.Settings(options.copies, options.seconds, options.limit)
-        with tempfile.TemporaryDirectory() as scratch:
-            reads.run(binary, timed, Path(scratch), settings, report)
     elif part == "writes":
         writes.run(binary, 5 * options.seconds, report)
     elif part == "indexes":

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 
 from .build import ENGRAM, Extra, Peer, Program, Wasm
 from .needs import (
+    BI,
     CONVERSATIONS,
     CYPHER,
     ETCD,
@@ -14,6 +15,7 @@ from .needs import (
     POSTGRES,
     RETRIEVAL,
     SNB,
+    SNB_SF01,
     WORDNET,
     WORDNET_GRAPH,
     Conda,
@@ -133,21 +135,30 @@ BENCHMARKS = {
     ),
     # Graphs
     "query": Benchmark(
-        "Cypher beside Ladybug, `remember` and igraph",
+        "Cypher's answers, and its times beside `remember` and igraph",
         QUERY + " --algorithms {bin}/examples/algorithms --output target/benchmarks/query.md",
         (ENGRAM, Extra("examples/algorithms", "-p engram-cypher")),
         (
-            CYPHER.only_for("answers", "reads"),
-            SNB.only_for("answers", "reads"),
+            CYPHER.only_for("answers"),
+            SNB.only_for("answers"),
             WORDNET_GRAPH.only_for("algorithms").optional(),
             LADYBUG,
         ),
-        parts=("answers", "reads", "writes", "indexes", "algorithms"),
+        parts=("answers", "writes", "indexes", "algorithms"),
     ),
     "query-answers": Benchmark(
         "only Cypher's answers, on one node and on three",
         QUERY + " answers",
         needs=(CYPHER, SNB, LADYBUG),
+    ),
+    "suites": Benchmark(
+        "reads from outside suites, beside NeuG, Ladybug and FalkorDB, and on three nodes",
+        "env OPENBLAS_NUM_THREADS=1 {python} -m suites {bin}/engram {conda} {neug}",
+        needs=(
+            *(CYPHER, BI, SNB_SF01, FALKORDB),
+            Packages("Ladybug, FalkorDB's client and loader", folder="live_graph"),
+            Packages("NeuG", folder="suites", placeholder="neug"),
+        ),
     ),
     "load-csv": Benchmark(
         "LOAD CSV of a million rows, beside FalkorDB",

@@ -72,11 +72,13 @@ class Packages(Need):
 
     # Empty selects the environment in which the Python package is developed.
     folder: str = ""
+    # Stands for its Python in the command.
+    placeholder: str = "python"
 
     def provide(self) -> dict[str, str]:
         own = [f"{ROOT}/benches/{self.folder}/requirements.txt", f"bench-{self.folder}"]
         venv = output_of(ROOT / "scripts/python-venv.sh", *(own if self.folder else []))
-        return {"python": f"{venv}/bin/python"}
+        return {self.placeholder: f"{venv}/bin/python"}
 
 
 class Postgres(Need):
@@ -221,6 +223,10 @@ SNB = Data(
     data_advice("ldbc/ldbc_snb_interactive_v1_impls on GitHub"),
     files=("static/*.csv", "dynamic/*.csv"),
 )
+SNB_SF01 = Data(
+    "graphs/ldbc-sf01/", data_advice("LadybugDB/dataset on GitHub"), files=("Comment.csv",)
+)
+BI = Data("cypher/bi/", data_advice("ldbc/ldbc_snb_bi on GitHub"), files=("queries/bi-1.cypher",))
 ETCD = Tool("etcd", "Install Debian's etcd-server, or pass --etcd PROGRAM.", unless="--etcd")
 FALKORDB = FalkorDB(
     "FalkorDB",

@@ -1,0 +1,1 @@
+"""Reads from outside suites, beside three peers."""
