@@ -12,6 +12,8 @@ pub const QUERIES_PER_SEED: u64 = 100;
 /// So many of the last queries mostly count the matches of a tree.
 const COUNTED_TREES: u64 = 6;
 const WRITE_PERCENT: usize = 4;
+/// The share of the reads that are a chain from a key.
+const CHAIN_PERCENT: usize = 6;
 /// Of the queries that return no row, only so many are sent.
 const EMPTY_PERCENT: usize = 15;
 
@@ -52,6 +54,7 @@ pub fn run(
                 false if number + COUNTED_TREES >= QUERIES_PER_SEED && generator.percent(90) => {
                     generator.counted_tree()
                 }
+                false if generator.percent(CHAIN_PERCENT) => generator.chain_from_key(),
                 false => generator.read(),
             };
             if let Ok(outcome) = evaluate(&query, &session.graph)

@@ -87,6 +87,49 @@ impl Generator {
         Query::of(clauses)
     }
 
+    /// Matches a chain from a node that a key finds to each node. The product joins those, and other queries rarely have one.
+    pub fn chain_from_key(&mut self) -> Query {
+        self.variables = 0;
+        let mut scope = Scope::default();
+        let [key, other] = [(); 2].map(|()| self.declare(&mut scope, Type::One(Kind::Node)));
+        let number = Expr::Literal(Value::Int(self.below(self.nodes) as i64));
+        let found = Element {
+            properties: vec![("u", number)],
+            ..Element::named(key)
+        };
+        let alone = |start| Pattern {
+            start,
+            ..Pattern::default()
+        };
+        let ends = Match {
+            is_optional: false,
+            patterns: vec![alone(found), alone(Element::named(other))],
+            filter: None,
+        };
+        let (before, mut steps) = (scope.clone(), Vec::new());
+        for _ in 0..=self.below(2) {
+            steps.push((
+                self.link(&mut scope, &before, false),
+                self.node(&mut scope, &before, 0),
+            ));
+        }
+        steps.push((self.link(&mut scope, &before, false), Element::named(other)));
+        let chain = Match {
+            is_optional: self.percent(50),
+            patterns: vec![Pattern {
+                steps,
+                ..alone(Element::named(key))
+            }],
+            filter: self.maybe(40, |it| it.condition(&scope, 1)),
+        };
+        Query::of(vec![
+            Clause::Match(ends),
+            Clause::With(Projection::passing([key, other])),
+            Clause::Match(chain),
+            Clause::Return(self.projection(&scope, true).0),
+        ])
+    }
+
     /// Its properties read only the variables of `before`.
     fn pattern(&mut self, scope: &mut Scope, before: &Scope) -> Pattern {
         let is_first = scope.of_kind(Kind::Node).is_empty();

@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::table::ENTRY_BYTES;
 use crate::budget::{Budget, Reservation};
+use crate::error::Result;
 
 /// A cache holds at most one in so many of the bytes that the statement has left. It starts anew when it is full.
 const CACHE_SHARE: usize = 16;
@@ -61,6 +62,12 @@ impl<'a, K: Hash + Eq, V> Cache<'a, K, V> {
     pub fn keep(&self, value: V) -> Kept<'a, V> {
         let held = self.budget.reserve();
         Kept { value, held }
+    }
+
+    /// As [`Self::keep`], for a value that the statement needs.
+    pub fn hold(&self, value: V, bytes: usize) -> Result<Kept<'a, V>> {
+        let mut kept = self.keep(value);
+        kept.held.grow(bytes).map(|()| kept)
     }
 
     /// Drops the entry if there is no room for `bytes`, which are those of its key and value.

@@ -1,34 +1,21 @@
 //! Counts rows by groups. The matches of a pattern's outer branches are multiplied rather than produced.
 
-use engram_types::planted;
-use rustc_hash::FxHashMap;
-
 use super::batch::{Batch, Consumer, Partial, Task, Texts, positions};
-use super::expand::relationships_in;
+use super::branches::Cache;
 use super::pushdown::{Merging, Sample, Worker};
-use super::table::{ENTRY_BYTES, Groups};
+use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed, type_error};
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
 use crate::plan::expression::Slot;
 use crate::plan::fragments::Fragment;
-use crate::plan::operator::{Branch, Count, Op};
+use crate::plan::operator::{Count, Op};
 use crate::plan::rules::scanned_label;
+use crate::store::Direction;
 use crate::store::pushdown::{Form, Part};
-use crate::store::{Direction, NO_HANDLE, Store, Way};
-use crate::transaction::{narrow, widen};
+use crate::value::Value;
 use crate::value::cell::plain;
 use crate::value::operators::integer_overflow;
-use crate::value::{NodeId, RelationshipId, Value};
-
-/// The cache of counts starts anew when it has this many.
-const CACHED_COUNTS_MAX: planted::Limit = planted::limit(1 << 18, 8);
-
-/// The matches of each branch at the nodes that were counted so far.
-struct Cache<'a> {
-    counts: FxHashMap<(usize, NodeId), i64>,
-    held: Reservation<'a>,
-}
 
 impl<'a> Executor<'a> {
     pub(super) fn count(
@@ -79,155 +66,6 @@ impl<'a> Executor<'a> {
         let labels = [scanned_label(input.operators)?.as_slice(), &branch.labels].concat();
         self.columns()?.count_relationships(&branch.types, &labels)
     }
-
-    /// The matches of a branch at these nodes, if the columns tell. Only nodes that `are_unique` have their relationships
-    /// visited for that, since a hub that repeats needs the cache.
-    #[inline]
-    fn degrees(&self, branch: &Branch, nodes: &[u32], are_unique: bool) -> Option<Vec<u32>> {
-        let way = Way {
-            direction: branch.direction,
-            types: &branch.types,
-        };
-        match (branch.branches.is_empty(), are_unique) {
-            (false, _) => None,
-            (true, true) => self.count_neighbors(nodes, way, &branch.labels),
-            (true, false) => self.columns()?.degrees(nodes, way, &branch.labels),
-        }
-    }
-
-    /// Whether a relationship is among the matches of a branch at a node.
-    fn is_match(
-        &self,
-        branch: &Branch,
-        from: NodeId,
-        relationship: RelationshipId,
-    ) -> Result<bool> {
-        let ends = self.graph.ends(relationship)?;
-        let other = match branch.direction {
-            Direction::Outgoing | Direction::Both if ends.start == from => ends.end,
-            Direction::Incoming | Direction::Both if ends.end == from => ends.start,
-            _ => return Ok(false),
-        };
-        let has_type = branch.types.is_empty() || branch.types.contains(&ends.kind);
-        (branch.labels.iter()).try_fold(has_type, |fits, label| {
-            Ok(fits && self.graph.has_label(other, *label)?)
-        })
-    }
-
-    /// As [`Self::rows_of_branches`], for each row of a batch.
-    fn rows_by_degrees(
-        &self,
-        branches: &[Branch],
-        batch: &Batch<'_>,
-        unique: Option<Slot>,
-    ) -> Option<Vec<i64>> {
-        let mut rows = vec![1_i64; batch.len];
-        for branch in branches {
-            let nodes = batch.nodes(branch.from)?;
-            let mut degrees = self.degrees(branch, nodes, unique == Some(branch.from))?;
-            for slot in &branch.distinct_from {
-                let taken = batch.relationships(*slot)?;
-                let starts = self.columns?.far_ends(taken, branch.direction.reversed());
-                for (at, ((degree, node), used)) in
-                    degrees.iter_mut().zip(nodes).zip(taken).enumerate()
-                {
-                    let is_used = starts.as_ref().is_none_or(|it| it[at] == *node)
-                        && *degree > 0
-                        && *used != NO_HANDLE
-                        && self
-                            .is_match(branch, NodeId(widen(*node)), RelationshipId(widen(*used)))
-                            .ok()?;
-                    *degree -= u32::from(is_used);
-                }
-            }
-            for (rows, degree) in rows.iter_mut().zip(degrees) {
-                *rows = rows.checked_mul(degree.max(branch.is_optional.into()).into())?;
-            }
-        }
-        Some(rows)
-    }
-
-    /// The matches of a branch that the current row has used already.
-    fn used_matches(&self, branch: &Branch, from: NodeId) -> Result<i64> {
-        let used = branch
-            .distinct_from
-            .iter()
-            .flat_map(|it| relationships_in(&self.row[*it]));
-        used.map(|it| self.is_match(branch, from, it).map(i64::from))
-            .sum()
-    }
-
-    /// The rows that the branches make of one. They start at `node`, or without it at nodes of the current row.
-    #[inline]
-    fn rows_of_branches(
-        &mut self,
-        branches: &[Branch],
-        node: Option<NodeId>,
-        cache: &mut Cache<'a>,
-    ) -> Result<i64> {
-        let mut rows = Some(1_i64);
-        for branch in branches {
-            let matches = match node.map_or_else(|| self.node_in(branch.from), |it| Ok(Some(it)))? {
-                Some(from) => {
-                    self.matches_of_branch(branch, from, cache)?
-                        - self.used_matches(branch, from)?
-                }
-                None => 0,
-            };
-            match matches {
-                0 if branch.is_optional => {}
-                0 => return Ok(0),
-                _ => rows = rows.and_then(|it| it.checked_mul(matches)),
-            }
-        }
-        rows.ok_or_else(integer_overflow)
-    }
-
-    fn matches_of_branch(
-        &mut self,
-        branch: &Branch,
-        from: NodeId,
-        cache: &mut Cache<'a>,
-    ) -> Result<i64> {
-        if let Some(degrees) = self.degrees(branch, &[narrow(from.0)], false) {
-            return Ok(degrees[0].into());
-        }
-        if let Some(&matches) = cache.counts.get(&(branch.number, from)) {
-            return Ok(matches);
-        }
-        let (mut found, mut held) = (
-            self.spare_neighbors.pop().unwrap_or_default(),
-            self.budget.reserve(),
-        );
-        self.graph
-            .relationships(from, branch.direction, &branch.types, &mut found)?;
-        held.grow(size_of_val(&*found))?;
-        let mut matches = 0_i64;
-        'neighbors: for neighbor in found.drain(..) {
-            for &label in &branch.labels {
-                if !self.graph.has_label(neighbor.node, label)? {
-                    continue 'neighbors;
-                }
-            }
-            let rows = self.rows_of_branches(&branch.branches, Some(neighbor.node), cache)?;
-            matches = matches.checked_add(rows).ok_or_else(integer_overflow)?;
-        }
-        self.spare_neighbors.push(found);
-        // A single step that finds nothing costs no more than a lookup in the cache.
-        if matches > 0 || !branch.branches.is_empty() {
-            // The cache only saves time, so it gives way before it takes much of the memory that is left.
-            if cache.counts.len()
-                >= CACHED_COUNTS_MAX
-                    .get()
-                    .min(self.budget.bytes_left() / ENTRY_BYTES / 4)
-            {
-                cache.counts.clear();
-            }
-            cache.counts.insert((branch.number, from), matches);
-            cache.held.cover(cache.counts.len() * ENTRY_BYTES)?;
-        }
-        Ok(matches)
-    }
 }
 
 pub(super) struct Counting<'a, 'v> {
@@ -249,10 +87,6 @@ pub(super) struct Counting<'a, 'v> {
 
 impl<'a, 'v> Counting<'a, 'v> {
     pub fn new(budget: &'a Budget<'a>, count: &'v Count, unique: Option<Slot>) -> Result<Self> {
-        let cache = Cache {
-            counts: FxHashMap::default(),
-            held: budget.reserve(),
-        };
         let mut state = Self {
             count,
             unique,
@@ -260,7 +94,7 @@ impl<'a, 'v> Counting<'a, 'v> {
             key: Vec::new(),
             totals: Vec::new(),
             held: budget.reserve(),
-            cache,
+            cache: Cache::new(budget),
             sample: None,
             passes_on: false,
         };
@@ -370,7 +204,8 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
         if self.count.keys.is_empty() && self.count.branches.is_empty() {
             return self.add(0, std::mem::take(batch).len as i64);
         }
-        let Some(rows) = executor.rows_by_degrees(&self.count.branches, batch, self.unique) else {
+        let branches = (&self.count.branches[..], self.unique);
+        let Some(rows) = executor.rows_of_batch(branches, batch, &mut self.cache)? else {
             return Ok(());
         };
         let matched = positions(rows.iter().map(|it| *it > 0));

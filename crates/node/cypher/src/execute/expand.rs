@@ -106,10 +106,7 @@ impl<'a> Executor<'a> {
             if found.len() < HUB_DEGREE_MIN.get() {
                 return Ok(());
             }
-            if self.hubs.len() >= HUBS_MAX {
-                self.hubs.clear();
-            }
-            self.hubs.insert((hop.slot, from), found.len());
+            self.note_hub(hop, from, found.len());
         }
         let candidates_max = known_degree.unwrap_or(found.len()) / NEIGHBORS_PER_CANDIDATE;
         match self.few_candidates(seek, candidates_max)? {
@@ -127,6 +124,13 @@ impl<'a> Executor<'a> {
             None if known_degree.is_some() => self.neighbors(hop, found),
             None => Ok(()),
         }
+    }
+
+    pub(super) fn note_hub(&mut self, hop: &Hop, node: NodeId, degree: usize) {
+        if self.hubs.len() >= HUBS_MAX {
+            self.hubs.clear();
+        }
+        self.hubs.insert((hop.slot, node), degree);
     }
 
     /// That is the order of a list of relationships.

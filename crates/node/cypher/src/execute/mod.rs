@@ -6,6 +6,7 @@
 
 mod aggregate;
 mod batch;
+mod branches;
 mod cache;
 mod call;
 mod commands;
@@ -18,6 +19,7 @@ mod inner;
 mod lists;
 mod load_csv;
 mod look_ahead;
+mod neighbor_join;
 mod nested;
 mod output;
 mod parallel_edges;
@@ -123,6 +125,9 @@ struct Executor<'a> {
     computed_joins: Cache<'a, usize, computed_join::ComputedJoin>,
     edge_tables: Cache<'a, parallel_edges::Pair, parallel_edges::EdgeTable>,
     results: Cache<'a, reuse::Run, reuse::Outcome>,
+    matches: Cache<'a, reuse::Run, neighbor_join::Matches>,
+    /// The row of an optional match's batch at which its plan has failed.
+    failed_row: Option<u32>,
     regexes: Regexes,
     /// Empty vectors for reuse, since a subquery starts its operators anew for each row.
     spare_neighbors: Vec<Vec<Neighbor>>,
@@ -184,6 +189,8 @@ impl<'a> Executor<'a> {
             computed_joins: Cache::new(graph.budget),
             edge_tables: Cache::new(graph.budget),
             results: Cache::new(graph.budget),
+            matches: Cache::new(graph.budget),
+            failed_row: None,
             graph,
             options,
             procedures,
@@ -227,9 +234,19 @@ impl<'a> Executor<'a> {
     }
 
     /// Runs a plan for the current row.
-    fn run(&mut self, mut plan: &[Operator], sink: Sink<'_, 'a>) -> Result<Flow> {
+    #[inline]
+    fn run(&mut self, plan: &[Operator], sink: Sink<'_, 'a>) -> Result<Flow> {
+        self.run_from(None, plan, sink)
+    }
+
+    /// As [`Self::run`], with a source as in [`Input`].
+    fn run_from<'p>(
+        &mut self,
+        mut source: Option<(Table<'a>, &'p [Slot])>,
+        mut plan: &'p [Operator],
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
         let last = plan.last();
-        let mut source: Option<(Table<'a>, &[Slot])> = None;
         loop {
             let barrier = plan.iter().enumerate().find_map(|(at, it)| match &it.op {
                 Op::Eager(slots) => Some((at, &slots[..])),
@@ -286,8 +303,8 @@ impl<'a> Executor<'a> {
         if let Some(fragment) = self.pushed(input) {
             return self.produce_pushed(fragment, input, sink);
         }
-        if let Some(pipeline) = self.scanned(input) {
-            return self.stream(&pipeline, &mut |it, batch| it.each_row(&batch, sink));
+        if let Some(flow) = self.stream(input, &mut |it, batch| it.each_row(&batch, sink)) {
+            return flow;
         }
         let Some((last, operators)) = input.operators.split_last() else {
             return match input.source {
@@ -365,6 +382,7 @@ impl<'a> Executor<'a> {
             Op::Scan(scan) => self.scan(scan, sink),
             Op::Lookup(lookup) => self.lookup(lookup, sink),
             Op::Ends(ends) => self.ends(ends, sink),
+            Op::NeighborJoin(join) => self.neighbor_join(join, sink),
             Op::CountNodes(label, slot) => self.count_nodes(*label, *slot, sink),
             Op::VariableExpand(expand) => self.variable_expand(expand, sink),
             Op::Shortest(shortest) => self.shortest(shortest, sink),

@@ -19,9 +19,20 @@ const KEPT_WORK_MIN: planted::Limit<u64> = planted::limit(16, 2);
 /// the second run.
 const FIRST_RUN_BYTES_MAX: planted::Limit = planted::limit(1 << 10, 64);
 
-/// The number of a plan's first operator, and the values of its inputs.
+/// A number that tells a plan from the others in its cache, and the values of its inputs.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) struct Run(usize, Vec<Exact>);
+
+impl Run {
+    pub fn new(number: usize, inputs: &[Slot], row: &[Value]) -> Self {
+        let inputs = inputs.iter().map(|it| Exact(row[*it].clone()));
+        Self(number, inputs.collect())
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.1.iter().map(|it| it.0.size_bytes()).sum()
+    }
+}
 
 /// A value that equals only what no expression can tell from it, so 1 differs from 1.0. A list or a map equals only
 /// itself, so that the cost of a comparison does not grow with it.
@@ -69,8 +80,7 @@ pub(super) type Outcome = Option<Outputs>;
 type Reuse<'a> = (usize, &'a Reusable);
 
 fn run_of((number, reusable): Reuse<'_>, row: &[Value]) -> Run {
-    let inputs = reusable.inputs.iter().map(|it| Exact(row[*it].clone()));
-    Run(number, inputs.collect())
+    Run::new(number, &reusable.inputs, row)
 }
 
 impl<'a> Executor<'a> {
@@ -84,8 +94,7 @@ impl<'a> Executor<'a> {
     }
 
     fn put_result(&mut self, run: Run, version: u64, kept: Kept<'a, Outcome>) {
-        let inputs: usize = run.1.iter().map(|it| it.0.size_bytes()).sum();
-        let bytes = inputs + kept.value.as_ref().map_or(0, |it| it.bytes);
+        let bytes = run.bytes() + kept.value.as_ref().map_or(0, |it| it.bytes);
         self.results.put(version, run, kept, bytes);
     }
 

@@ -122,32 +122,18 @@ impl<'a> Executor<'a> {
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let (mut seen, mut key) = (Groups::new(self.budget), Vec::new());
-        let mut is_new = |it: &Self, seen: &mut Groups<'_>| -> Result<bool> {
+        let mut take_row = |it: &mut Self, seen: &mut Groups<'_>, sink: Sink<'_, 'a>| {
             key.extend(slots.iter().map(|&slot| it.row[slot].clone()));
-            Ok(seen.len() == seen.number(&mut key)?)
+            match seen.len() == seen.number(&mut key)? {
+                true => sink(it),
+                false => Ok(Flow::Continue),
+            }
         };
-        let Some(pipeline) = self.scanned(input).filter(|_| !slots.is_empty()) else {
-            return self.produce(input, &mut |it| {
-                if is_new(it, &mut seen)? {
-                    sink(it)
-                } else {
-                    Ok(Flow::Continue)
-                }
-            });
-        };
-        self.stream(&pipeline, &mut |it, batch| {
-            let columns: Option<Vec<_>> = slots
-                .iter()
-                .map(|slot| it.slot_cells(*slot, &batch))
-                .collect();
-            let Some(columns) = columns else {
-                return it.each_row(&batch, &mut |it| {
-                    if is_new(it, &mut seen)? {
-                        sink(it)
-                    } else {
-                        Ok(Flow::Continue)
-                    }
-                });
+        let streamed = self.stream(input, &mut |it, batch| {
+            let columns = slots.iter().map(|slot| it.slot_cells(*slot, &batch));
+            let Some(columns) = (columns.collect::<Option<Vec<_>>>()).filter(|it| !it.is_empty())
+            else {
+                return it.each_row(&batch, &mut |it| take_row(it, &mut seen, sink));
             };
             let mut next = seen.len();
             for (at, number) in seen.numbers(&columns)?.into_iter().enumerate() {
@@ -158,7 +144,8 @@ impl<'a> Executor<'a> {
                 }
             }
             Ok(Flow::Continue)
-        })
+        });
+        streamed.unwrap_or_else(|| self.produce(input, &mut |it| take_row(it, &mut seen, sink)))
     }
 
     pub(super) fn slice(

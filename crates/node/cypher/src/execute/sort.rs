@@ -12,6 +12,7 @@ use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::budget::Budget;
 use crate::error::Result;
+use crate::plan::expression::{Expr, Slot};
 use crate::plan::fragments::Fragment;
 use crate::plan::operator::Sort;
 use crate::store::pushdown::Form;
@@ -237,22 +238,51 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
             return Ok(());
         };
         let may_beat = |at: usize| {
-            for (cells, last, descends) in &keys {
-                match (order_alike(&cells[at], last), &cells[at], last) {
-                    (Some(Ordering::Equal), ..) | (None, Cell::Null, Cell::Null) => {}
-                    (Some(order), ..) => return order.is_lt() != *descends,
-                    (None, Cell::Null, _) => {
-                        return *descends && !planted!("query-sort-drops-nulls");
-                    }
-                    (None, _, Cell::Null) => return !*descends,
-                    (None, ..) => return true,
-                }
-            }
-            false
+            let mut keys = keys.iter();
+            keys.find_map(|(cells, last, descends)| may_precede(&cells[at], last, *descends))
         };
-        batch.retain(&positions((0..batch.len).map(may_beat)));
+        batch.retain(&positions(
+            (0..batch.len).map(|it| may_beat(it) == Some(true)),
+        ));
         Ok(())
     }
+
+    /// Removes the rows that lose on the first key, so that no other value is read for them.
+    fn thin(&self, executor: &Executor<'a>, items: &'v [(Slot, Expr)], batch: &mut Batch<'v>) {
+        let (Some(bound), [(key, descends), _, ..]) = (&self.bound, &self.sort.keys[..]) else {
+            return;
+        };
+        let cannot_fail = |expr: &Expr| match expr {
+            Expr::Slot(_) => true,
+            Expr::Property(target, _) if let Expr::Slot(slot) = **target => {
+                batch.nodes(slot).or(batch.relationships(slot)).is_some()
+            }
+            _ => false,
+        };
+        let mut exprs = (items.iter().map(|it| &it.1)).chain(self.sort.keys.iter().map(|it| &it.0));
+        let item = (items.iter()).find(|it| matches!(key, Expr::Slot(slot) if *slot == it.0));
+        // A property of a deleted entity is an error.
+        if executor.graph.buffer.is_empty()
+            && exprs.all(cannot_fail)
+            && let Some(last) = bound[0].cell()
+            && let Some(cells) = executor.cells(item.map_or(key, |it| &it.1), batch)
+        {
+            let verdicts = cells.iter().map(|it| may_precede(it, &last, *descends));
+            batch.retain(&positions(verdicts.map(|it| it != Some(false))));
+        }
+    }
+}
+
+/// Whether a key may put its row before the one with `last`. `None` if they are equal.
+#[inline(always)]
+fn may_precede(cell: &Cell<'_>, last: &Cell<'_>, descends: bool) -> Option<bool> {
+    Some(match (order_alike(cell, last), cell, last) {
+        (Some(Ordering::Equal), ..) | (None, Cell::Null, Cell::Null) => return None,
+        (Some(order), ..) => order.is_lt() != descends,
+        (None, Cell::Null, _) => descends && !planted!("query-sort-drops-nulls"),
+        (None, _, Cell::Null) => !descends,
+        (None, ..) => true,
+    })
 }
 
 impl<'a: 'v, 'v> Merging<'a, 'v> for Sorting<'a, 'v> {

@@ -13,6 +13,9 @@ use crate::value::{Types, Value};
 /// The estimated length of a list that is not known yet, and the estimated rows of a procedure.
 pub(super) const UNKNOWN_LENGTH: f64 = 10.0;
 
+/// The items of a longer list do not count as fixed. They are the rows of a batch, not the variants of a question.
+const UNWOUND_FIXED_MAX: f64 = 4.0;
+
 /// The estimated rows of a file.
 const UNKNOWN_FILE_ROWS: f64 = 1000.0;
 
@@ -103,18 +106,29 @@ impl<'q> Planner<'q> {
     }
 
     pub(super) fn unwind(&mut self, list: &'q ast::Expr, variable: &'q ast::Name) -> Result<()> {
-        let compiled = match self.expression(list)? {
+        let term = self.term(|it| it.expression(list))?;
+        let reads = term.reads.clone();
+        let compiled = match self.place(term) {
             // The operator counts through a range without building it.
             Expr::Once(_, call) if matches!(*call, Expr::Function(it, _) if it.name == "range") => {
                 *call
             }
             other => other,
         };
-        self.scale_rows(match &compiled {
-            Expr::Constant(Value::List(items)) => items.len() as f64,
-            _ => UNKNOWN_LENGTH,
+        let known = match (&compiled, &list.kind) {
+            (Expr::Constant(Value::List(items)), _) => Some(items.len() as f64),
+            (_, ast::ExprKind::List(items)) => Some(items.len() as f64),
+            _ => None,
+        };
+        self.scale_rows(match (known, &compiled) {
+            (Some(length), _) => length,
+            (None, Expr::Slot(list)) => self.slots[*list].length.max(UNKNOWN_LENGTH),
+            (None, _) => UNKNOWN_LENGTH,
         });
         let slot = self.declare(&variable.text);
+        if known.is_some_and(|it| it <= UNWOUND_FIXED_MAX) {
+            self.derive(slot, &reads);
+        }
         if let Expr::Constant(Value::List(items)) = &compiled {
             let types = items.iter().map(Types::of);
             self.typed(slot, types.fold(Types::NONE, Types::or));

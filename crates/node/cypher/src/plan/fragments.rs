@@ -180,6 +180,8 @@ impl<'p> Finder<'p> {
         };
         match &plan[at].op {
             Op::HashJoin(join) => self.search(&join.build, repeats),
+            // Its inputs have few values, so it runs few times.
+            Op::NeighborJoin(join) => self.search(&join.build, Repeats::No),
             Op::Apply(inner) | Op::Optional(inner, _) => self.search(inner, for_each_row),
             Op::Union(plans) => plans.iter().for_each(|it| self.search(it, for_each_row)),
             _ => {}

@@ -41,6 +41,8 @@ use crate::value::{Map, Types, Value};
 const STAGE_OPERATORS_MAX: planted::Limit = planted::limit(64, 20);
 /// Nested plans of one operator whose first requests are batched.
 const PREFETCHED_PLANS_MAX: usize = 8;
+/// A lookup or a list that is expected to give so many values at most counts as fixed.
+const FIXED_VALUES_MAX: f64 = 16.0;
 
 /// A planned statement.
 pub(crate) struct Program {
@@ -104,6 +106,10 @@ struct SlotInfo<'q> {
     types: Types,
     /// The labels that the node had, or probably had, when it was matched. They serve estimates only.
     labels: Vec<Token>,
+    /// Whether it probably takes only a few values in the whole statement, as a node does that a constant finds.
+    is_fixed: bool,
+    /// The estimated length of the list that an aggregation collects in it, or else 0.
+    length: f64,
 }
 
 /// The plan under construction. A nested plan has a frame of its own.
@@ -241,6 +247,8 @@ impl<'q> Planner<'q> {
             is_read: false,
             types: Types::ANY,
             labels: Vec::new(),
+            is_fixed: false,
+            length: 0.0,
         });
         self.slots.len() - 1
     }
@@ -248,6 +256,11 @@ impl<'q> Planner<'q> {
     fn typed(&mut self, slot: Slot, types: Types) -> Slot {
         self.slots[slot].types = types;
         slot
+    }
+
+    /// Notes that a slot takes a few values for each that the slots `reads` take.
+    fn derive(&mut self, slot: Slot, reads: &[Slot]) {
+        self.slots[slot].is_fixed = reads.iter().all(|it| self.slots[*it].is_fixed);
     }
 
     /// The operands of `AND` in a `WHERE` that no earlier `MATCH` has taken over.

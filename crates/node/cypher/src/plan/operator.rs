@@ -47,6 +47,7 @@ pub(crate) enum Op {
     Select(Box<Select>),
     Path(PathParts),
     HashJoin(Box<HashJoin>),
+    NeighborJoin(Box<NeighborJoin>),
     Prefetch(Prefetch),
     LookAhead(LookAhead),
     Filter(Vec<Expr>),
@@ -236,6 +237,17 @@ pub(crate) struct Hop {
     pub properties: Vec<(Token, Expr)>,
 }
 
+impl Hop {
+    /// The slots that it fills, without that of the relationships if nothing reads it.
+    pub fn filled_slots(&self, is_read: &[bool]) -> impl Iterator<Item = Slot> + use<> {
+        let node = match self.to {
+            Target::Bind(slot) => Some(slot),
+            Target::Check(_) => None,
+        };
+        (is_read[self.slot].then_some(self.slot).into_iter()).chain(node)
+    }
+}
+
 /// Conditions on each step of a path, which read the step from two slots.
 #[derive(Clone)]
 pub(crate) struct StepFilter {
@@ -339,6 +351,16 @@ pub(crate) struct HashJoin {
     pub saved: Vec<Slot>,
     pub build_keys: Vec<Expr>,
     pub probe_keys: Vec<Expr>,
+}
+
+/// Runs `build` once for each value of `inputs`, and joins each row with those of its rows that `hop` reaches.
+pub(crate) struct NeighborJoin {
+    pub build: Plan,
+    pub inputs: Vec<Slot>,
+    pub saved: Vec<Slot>,
+    /// The one of `saved` at which `hop` ends.
+    pub key: Slot,
+    pub hop: Hop,
 }
 
 /// Gathers rows, and tells the store what will be read for them.

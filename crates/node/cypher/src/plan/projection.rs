@@ -117,6 +117,9 @@ impl<'q> Planner<'q> {
             }
             _ => (self.slot(name), Some(term)),
         };
+        if pending.is_some() && source.is_some() {
+            self.derive(slot, &reads);
+        }
         Ok(Item {
             name,
             slot,
@@ -237,6 +240,9 @@ impl<'q> Planner<'q> {
             0 => 1.0,
             _ => self.frame.rows.sqrt().max(self.frame.rows / 10.0),
         };
+        for call in &aggregate.calls {
+            self.slots[call.slot].length = self.frame.rows / rows;
+        }
         let mut aggregating = Aggregating {
             op: Op::Aggregate(aggregate),
             read,

@@ -91,6 +91,10 @@ impl<'p> Walker<'_, 'p> {
                 self.plan(&join.build);
                 self.exprs(join.build_keys.iter().chain(&join.probe_keys));
             }
+            Op::NeighborJoin(join) => {
+                self.plan(&join.build);
+                self.hop(&join.hop);
+            }
             Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_) => {}
             Op::Filter(conditions) => self.exprs(conditions),
             Op::Project(items) => self.items(items),

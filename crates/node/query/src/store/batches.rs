@@ -130,10 +130,7 @@ impl Columns for EngineStore {
         let (view, name) = (&self.lent().view, self.name_in(self.lent(), label));
         match view.parts() {
             _ if view.is_universal(&name) => nodes.iter().map(|it| *it != NO_HANDLE).collect(),
-            [only] => nodes
-                .iter()
-                .map(|it| only.has_label(*it, name[0]))
-                .collect(),
+            [only] => only.have_label(nodes, name[0]),
             _ => nodes.iter().map(|it| view.has_label(*it, &name)).collect(),
         }
     }
@@ -188,12 +185,17 @@ impl Columns for EngineStore {
         found: &mut Expansion,
     ) -> usize {
         let (view, types) = (&self.lent().view, self.names_in(self.lent(), way.types));
+        let mut filters = self.lent().pair_filters.borrow_mut();
+        let [at_node, at_other] = filters.of(way.direction, &types);
+        let is_observed = self.observed.is_some();
         while next < nodes.len() && found.nodes.len() < enough {
             let (node, other) = (nodes[next], others[next]);
-            let turns = if node.max(other) == NO_HANDLE {
-                0
-            } else {
-                1 + usize::from(node != other)
+            let is_null = node.max(other) == NO_HANDLE;
+            let may_be_joined =
+                !is_null && at_node.passes(view, node, other) && at_other.passes(view, other, node);
+            let turns = match may_be_joined || is_observed && !is_null {
+                true => 1 + usize::from(node != other),
+                false => 0,
             };
             for heading in headings(way.direction).iter().take(turns) {
                 let ends = if *heading == Heading::Out {
@@ -202,7 +204,9 @@ impl Columns for EngineStore {
                     [other, node]
                 };
                 self.observe_pair(ends);
-                view.edges_between(ends, &types, &mut found.relationships);
+                if may_be_joined {
+                    view.edges_between(ends, &types, &mut found.relationships);
+                }
             }
             for _ in found.nodes.len()..found.relationships.len() {
                 found.origins.push(next as u32);

@@ -20,11 +20,13 @@ use super::caches::{
     is_node_field,
 };
 use super::observed::Read;
+use super::pair_filter::PairFilters;
 use super::relationships::headings;
 
 /// The columns whose positions are the handles of a transaction.
 pub struct Direct {
     pub view: Arc<JoinedColumns>,
+    pub(super) pair_filters: RefCell<PairFilters>,
     /// By token, then by part.
     names: RefCell<Vec<Name>>,
     /// Buffers for one call.
@@ -36,6 +38,7 @@ impl Direct {
     pub fn new(view: Arc<JoinedColumns>) -> Self {
         Self {
             view,
+            pair_filters: RefCell::default(),
             names: RefCell::default(),
             list: RefCell::default(),
             edges: RefCell::default(),

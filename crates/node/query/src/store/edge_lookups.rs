@@ -128,12 +128,32 @@ impl EngineStore {
             }
         };
         if test.values().is_none() {
-            let keyed = found.iter().map(|it| Ok((self.key_of(*it)?.1, *it)));
-            let mut keyed = keyed.collect::<Result<Vec<_>>>()?;
-            keyed.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-            found = keyed.into_iter().map(|it| it.1).collect();
+            self.sort_by_keys(&mut found)?;
         }
         Ok(found)
+    }
+
+    /// Only parallel relationships need their whole key, which costs many times more than their ends.
+    fn sort_by_keys(&self, relationships: &mut [RelationshipId]) -> Result<()> {
+        let keyed = relationships.iter().map(|it| {
+            let ends = self.ends(*it)?;
+            Ok(([ends.start, ends.end].map(|it| self.place_of(it).1), *it))
+        });
+        let mut keyed = keyed.collect::<Result<Vec<_>>>()?;
+        keyed.sort_by_key(|it| it.0);
+        let mut sorted = Vec::with_capacity(keyed.len());
+        for run in keyed.chunk_by(|a, b| a.0 == b.0) {
+            if let [only] = run {
+                sorted.push(only.1);
+                continue;
+            }
+            let keys = run.iter().map(|it| Ok((self.key_of(it.1)?.1, it.1)));
+            let mut keys = keys.collect::<Result<Vec<_>>>()?;
+            keys.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+            sorted.extend(keys.into_iter().map(|it| it.1));
+        }
+        relationships.copy_from_slice(&sorted);
+        Ok(())
     }
 
     /// At least the relationships that pass. Observes the ends of each such edge, also those that are missing.

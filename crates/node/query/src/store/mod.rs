@@ -18,6 +18,7 @@ mod matches;
 mod nodes;
 mod numbers;
 mod observed;
+mod pair_filter;
 mod pairs;
 mod pushdown;
 mod ranking;

@@ -15,6 +15,7 @@ use super::names::{Name, Names};
 use super::table::Table;
 use crate::by_hash::{buckets_of, fetch_buckets, find_in_buckets};
 use crate::checkpoint::{Array, Block, NoSpill, Reader, Spill, Writer, scaled, write_array};
+use crate::kernel::prefetch;
 use crate::kernel::window::{WINDOW, count_below};
 use crate::planted::Limit;
 use crate::types::{MemoryHash, Sequence};
@@ -24,6 +25,8 @@ pub const NOWHERE: u32 = u32::MAX;
 const ARRAYS: usize = 24;
 /// So many items of lists are sorted in memory at a time, or one longer list.
 const SORTED_ITEMS: Limit<u32> = scaled(16 << 20, 100);
+/// A list is loaded so many owners ahead of its use, and its start twice as many.
+const PREFETCHED_LISTS: usize = 8;
 
 pub struct Base {
     /// The arrays hold nothing that was removed up to this command.
@@ -149,6 +152,20 @@ impl Lists {
         match self.starts.get(owner as usize..) {
             Some([start, end, ..]) => &self.items[*start as usize..*end as usize],
             _ => &[],
+        }
+    }
+
+    /// For a loop over scattered owners, which calls it with those that are left. Their misses of the cache then overlap.
+    #[inline(always)]
+    pub fn prefetch(&self, owners: &[u32]) {
+        let start = |ahead: usize| self.starts.get(*owners.get(ahead)? as usize);
+        start(2 * PREFETCHED_LISTS).inspect(|it| prefetch(*it));
+        if let Some(first) = start(PREFETCHED_LISTS)
+            && let Some([first, .., last]) =
+                (self.items.get(*first as usize..)).and_then(|it| it.first_chunk::<WINDOW>())
+        {
+            prefetch(first);
+            prefetch(last);
         }
     }
 

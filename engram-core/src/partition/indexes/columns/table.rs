@@ -14,6 +14,7 @@ use super::base::NOWHERE;
 use super::names::Name;
 use super::row::{Entry, Row, bytes_at, cell, kind, push_bytes};
 use crate::checkpoint::{Array, Spill, Spool, write_array, write_items};
+use crate::kernel::prefetch;
 use crate::value::Cell;
 
 pub const CHUNK_ROWS: u32 = u64::BITS;
@@ -103,6 +104,23 @@ impl<'a> Column<'a> {
     pub fn get(&self, row: u32) -> Cell<'a> {
         self.chunk_of(row)
             .map_or(Cell::Null, |chunk| self.cell(chunk, chunk.kind, row))
+    }
+
+    /// Starts to load the payloads of scattered rows, so that their misses of the cache overlap.
+    #[inline]
+    pub(crate) fn prefetch(&self, rows: &[u32]) {
+        let is_near = |[a, b]: &[u32; 2]| a.abs_diff(*b) < CHUNK_ROWS;
+        if rows.array_windows().take(4).all(is_near) {
+            return;
+        }
+        for row in rows {
+            let number = (row / CHUNK_ROWS).wrapping_sub(self.first);
+            if let Some(chunk) = self.chunks.get(number as usize) {
+                let rank = (chunk.present & ((1 << (row % CHUNK_ROWS)) - 1)).count_ones();
+                let offset = chunk.offset as usize + rank as usize * usize::from(chunk.width);
+                self.payloads.get(offset).inspect(|it| prefetch(*it));
+            }
+        }
     }
 
     /// Reads rows that are all in one chunk into cells that are null so far.

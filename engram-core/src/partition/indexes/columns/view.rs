@@ -5,6 +5,7 @@ mod bulk;
 mod crossings;
 mod embeddings;
 mod joined;
+mod labels;
 mod ranking;
 
 use std::collections::BTreeMap;
@@ -61,6 +62,7 @@ pub struct Summaries {
     counts: Mutex<Vec<(Vec<Name>, usize)>>,
     boundary: boundary::Boundary,
     crossings: Mutex<Vec<Arc<crossings::Crossings>>>,
+    labels: Mutex<Vec<labels::LabelBitmap>>,
     rankings: Mutex<Vec<ranking::Ranking>>,
     pub(super) embeddings: Mutex<Option<Arc<embeddings::EmbeddingColumn>>>,
     pub(super) scopes: Mutex<BTreeMap<Name, ScopeEdges>>,
@@ -83,6 +85,7 @@ fn gather<'a>(
     key: Name,
 ) -> Vec<Cell<'a>> {
     let (mut cells, mut start) = (vec![Cell::Null; rows.len()], 0);
+    column.prefetch(rows);
     for run in rows.chunk_by(|a, b| a / CHUNK_ROWS == b / CHUNK_ROWS) {
         let cells = &mut cells[start..];
         start += run.len();
@@ -535,7 +538,8 @@ impl ColumnView {
     /// As [`Self::degree`], for each vertex.
     pub fn degrees(&self, vertices: &[u32], heading: Heading, types: &[Name]) -> Option<Vec<u32>> {
         let (range, mut degrees) = (self.plain_range(types), vec![0; vertices.len()]);
-        for (degree, vertex) in degrees.iter_mut().zip(vertices) {
+        for (at, (degree, vertex)) in degrees.iter_mut().zip(vertices).enumerate() {
+            self.version.base.adjacency[heading as usize].prefetch(&vertices[at..]);
             *degree = if let Some(range) = &range
                 && let Some((_, len)) = self.version.window((*vertex, heading), range)
             {
@@ -567,6 +571,7 @@ impl ColumnView {
         let range = self.plain_range(types);
         while next < vertices.len() && found.len() < enough {
             let from = (vertices[next], heading);
+            self.version.base.adjacency[heading as usize].prefetch(&vertices[next..]);
             if let Some(range) = &range
                 && let Some((window, len)) = self.version.window(from, range)
             {

@@ -367,6 +367,17 @@ impl<'a: 'v, 'v> Executor<'a> {
             Expr::Lenient(it) => self.truths(it, batch)?,
             Expr::HasLabels(target, labels) => self.label_truths(target, labels, batch)?,
             Expr::Comparison(first, rest)
+                if let (Expr::Slot(left), [(op, Expr::Slot(right))]) = (&**first, &rest[..])
+                    && matches!(op, ComparisonOp::Equal | ComparisonOp::NotEqual)
+                    && let Some((left, right)) = batch.nodes(*left).zip(batch.nodes(*right)) =>
+            {
+                let is_equality = *op == ComparisonOp::Equal;
+                let pairs = left.iter().zip(right);
+                pairs
+                    .map(|(a, b)| (*a.max(b) != NO_HANDLE).then_some((a == b) == is_equality))
+                    .collect()
+            }
+            Expr::Comparison(first, rest)
                 if let [(op, right)] = &rest[..]
                     && let Some(right) = self.invariant(right, batch) =>
             {
@@ -495,6 +506,7 @@ fn comparisons<'v>(
         *truth = match (order_alike(a, &b), a, b) {
             (Some(order), ..) => answers[(order as isize - Ordering::Less as isize) as usize],
             (None, Cell::Null, _) | (None, _, Cell::Null) => None,
+            (None, Cell::Node(a), Cell::Node(b)) if op == ComparisonOp::Equal => Some(*a == b),
             _ => compare_values(a, op, b),
         };
     }

@@ -1,10 +1,11 @@
-//! Gathers rows into batches, so that expansions after `WITH`, `UNWIND` or a lookup run on columns too.
+//! Gathers rows into batches, so that the steps after an operator that yields single rows run on columns too.
 
-use super::{BATCH_ROWS, Batch, Column, Consumer, Pipeline, VALUE_BYTES_MAX};
+use super::{BATCH_ROWS, Batch, BatchSink, Column, Pipeline, VALUE_BYTES_MAX};
 use crate::error::Result;
 use crate::execute::table::is_same;
-use crate::execute::{Executor, Flow, Input};
+use crate::execute::{Executor, Flow, Input, proceed};
 use crate::plan::expression::Slot;
+use crate::plan::operator::{Op, Operator};
 use crate::value::Value;
 
 #[derive(Default)]
@@ -37,12 +38,18 @@ impl Gathered {
     }
 }
 
+/// Takes a batch, and the steps that it has yet to pass.
+type StepSink<'s, 'a, 'v> =
+    &'s mut dyn FnMut(&mut Executor<'a>, &'v [Operator], &Batch<'v>) -> Result<Flow>;
+
 impl<'a: 'v, 'v> Executor<'a> {
-    pub(super) fn feed_gathered(
+    /// The first batch has `size` rows, and each later one twice as many as the one before.
+    pub(super) fn gather(
         &mut self,
         pipeline: &Pipeline<'v, Vec<Slot>>,
-        consumer: &mut dyn Consumer<'a, 'v>,
-    ) -> Result<()> {
+        mut size: usize,
+        sink: StepSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
         let mut rows = Gathered::default();
         let outcome = self.produce(pipeline.before, &mut |it| {
             if pipeline
@@ -50,25 +57,26 @@ impl<'a: 'v, 'v> Executor<'a> {
                 .iter()
                 .any(|slot| !matches!(it.row[*slot], Value::Node(_) | Value::Null))
             {
-                it.flush(std::mem::take(&mut rows), pipeline, consumer)?;
+                proceed!(it.flush(std::mem::take(&mut rows), pipeline, sink));
                 let steps = Input {
                     operators: pipeline.steps,
                     source: None,
                     consumer: None,
                 };
-                return it.produce(steps, &mut |it| {
-                    consumer.take_row(it).map(|()| Flow::Continue)
-                });
+                let (len, columns) = (1, Vec::new());
+                let current = Batch { len, columns };
+                return it.produce(steps, &mut |it| sink(it, &[], &current));
             }
             rows.push(&it.row);
-            if rows.len == BATCH_ROWS.get() || rows.bytes > VALUE_BYTES_MAX {
-                it.flush(std::mem::take(&mut rows), pipeline, consumer)?;
+            if rows.len < size && rows.bytes <= VALUE_BYTES_MAX {
+                return Ok(Flow::Continue);
             }
-            Ok(Flow::Continue)
+            size = BATCH_ROWS.get().min(2 * size);
+            it.flush(std::mem::take(&mut rows), pipeline, sink)
         });
         // The error of an earlier row comes first.
-        self.flush(rows, pipeline, consumer)?;
-        outcome.map(drop)
+        proceed!(self.flush(rows, pipeline, sink));
+        outcome
     }
 
     /// Leaves the current row as it is, because the operators before the pipeline go on with it.
@@ -76,10 +84,10 @@ impl<'a: 'v, 'v> Executor<'a> {
         &mut self,
         rows: Gathered,
         pipeline: &Pipeline<'v, Vec<Slot>>,
-        consumer: &mut dyn Consumer<'a, 'v>,
-    ) -> Result<()> {
+        sink: StepSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
         if rows.len == 0 {
-            return Ok(());
+            return Ok(Flow::Continue);
         }
         let (current, mut batch) = (
             self.row.clone(),
@@ -96,10 +104,71 @@ impl<'a: 'v, 'v> Executor<'a> {
                 self.row[slot] = values.pop().unwrap_or_default();
             }
         }
-        let outcome = self.produce_batches(pipeline.steps, &batch, &mut |it, batch| {
-            it.feed_batch(batch, consumer)
-        });
+        let outcome = sink(self, pipeline.steps, &batch);
         self.row = current;
-        outcome.map(drop)
+        outcome
+    }
+
+    /// Runs the row form of an operator that fills `slots` on each row of a batch, and gathers what it yields.
+    pub(super) fn by_rows(
+        &mut self,
+        (op, slots): (&Op, &[Slot]),
+        batch: &Batch<'v>,
+        size: &mut usize,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        let mut yielded = Yielded::default();
+        let mut flush = |it: &mut Self, yielded: &mut Yielded| {
+            let Yielded { rows, values, .. } = std::mem::take(yielded);
+            if rows.is_empty() {
+                return Ok(Flow::Continue);
+            }
+            let (current, mut expanded) = (it.row.clone(), batch.pick(&rows));
+            let columns = slots
+                .iter()
+                .copied()
+                .zip(values.into_iter().map(Column::of));
+            expanded.columns.extend(columns);
+            let flow = sink(it, expanded);
+            it.row = current;
+            flow
+        };
+        for at in 0..batch.len {
+            batch.load(at, &mut self.row);
+            let mut is_sinking = false;
+            let outcome = self.operate_on_row(op, &mut |it| {
+                yielded.push(at, slots.iter().map(|slot| &it.row[*slot]));
+                if yielded.rows.len() < *size && yielded.bytes <= VALUE_BYTES_MAX {
+                    return Ok(Flow::Continue);
+                }
+                (*size, is_sinking) = (BATCH_ROWS.get().min(2 * *size), true);
+                flush(it, &mut yielded).inspect(|_| is_sinking = false)
+            });
+            if outcome.is_err() && !is_sinking {
+                proceed!(flush(self, &mut yielded));
+                self.note_failure(batch, at);
+            }
+            proceed!(outcome);
+        }
+        flush(self, &mut yielded)
+    }
+}
+
+/// For each row that an operator has yielded: the position of its input, and a value for each slot that it fills.
+#[derive(Default)]
+struct Yielded {
+    rows: Vec<u32>,
+    values: Vec<Vec<Value>>,
+    bytes: usize,
+}
+
+impl Yielded {
+    fn push<'r>(&mut self, row: usize, values: impl ExactSizeIterator<Item = &'r Value>) {
+        self.rows.push(row as u32);
+        self.values.resize_with(values.len(), Vec::new);
+        for (column, value) in self.values.iter_mut().zip(values) {
+            self.bytes += value.size_bytes();
+            column.push(value.clone());
+        }
     }
 }

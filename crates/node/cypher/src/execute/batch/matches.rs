@@ -169,7 +169,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                 .filter(|_| visited <= VISITED_DEGREE_MAX.get())?;
             self.add_chains(
                 rest,
-                batch.expanded(hop, &found, 0..visited),
+                batch.expanded((hop, self.is_read), &found, 0..visited),
                 visits_left,
                 counts,
             )?;
@@ -225,7 +225,11 @@ impl<'a: 'v, 'v> Executor<'a> {
             types: &hop.types,
         };
         let test = |found: &Expansion, flags: &mut [bool]| {
-            self.flag_rows(after, &batch.expanded(hop, found, 0..flags.len()), flags)
+            self.flag_rows(
+                after,
+                &batch.expanded((hop, self.is_read), found, 0..flags.len()),
+                flags,
+            )
         };
         let counts = match hop.to {
             Target::Bind(slot) if let Some(labels) = demanded_labels(after, slot) => {

@@ -9,7 +9,9 @@ mod expressions;
 mod gather;
 mod matches;
 mod operators;
+mod optional;
 mod parallel;
+mod paths;
 mod pipeline;
 mod seeds;
 mod similarity;
@@ -26,15 +28,15 @@ use self::pipeline::Pipeline;
 pub(super) use self::texts::Texts;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
-use crate::plan::expression::Slot;
-use crate::plan::operator::{Operator, Scan};
+use crate::plan::expression::{Expr, Slot};
+use crate::plan::operator::{Op, Operator, Scan};
 use crate::store::NO_HANDLE;
 use crate::transaction::{GraphColumns, narrow, widen};
 use crate::value::Value;
-use crate::value::cell::plain;
+use crate::value::cell::{group_hash, plain};
 
 /// The columns of a batch stay in the processor's cache.
-const BATCH_ROWS: planted::Limit = planted::limit(if cfg!(test) { 5 } else { 512 }, 5);
+pub(super) const BATCH_ROWS: planted::Limit = planted::limit(if cfg!(test) { 5 } else { 512 }, 5);
 /// A batch ends early once the values that it owns take so many bytes.
 const VALUE_BYTES_MAX: usize = 256 << 10;
 
@@ -115,6 +117,18 @@ impl<'v> Column<'v> {
         }
     }
 
+    /// Rows that hold one value have the same hash. Only scalars count as one value if they are equal.
+    fn hash(&self, at: usize) -> u64 {
+        match self {
+            Self::Values(values, rows) => match values.get(rows[at] as usize) {
+                Some(Value::List(it)) => it.as_ptr().addr() as u64,
+                Some(Value::Map(it)) => it.entries().as_ptr().addr() as u64,
+                other => other.map_or(0, Value::group_hash),
+            },
+            _ => group_hash(&self.cell(at)),
+        }
+    }
+
     fn pick(&self, rows: &[u32]) -> Self {
         match self {
             Self::Nodes(it) => Self::Nodes(picked(it, rows, NO_HANDLE)),
@@ -128,6 +142,13 @@ impl<'v> Column<'v> {
 }
 
 impl<'v> Batch<'v> {
+    fn of_nodes(slot: Slot, nodes: &[u32]) -> impl Iterator<Item = Self> {
+        nodes.chunks(BATCH_ROWS.get()).map(move |nodes| Self {
+            len: nodes.len(),
+            columns: vec![(slot, Column::Nodes(nodes.to_vec()))],
+        })
+    }
+
     fn column(&self, slot: Slot) -> Option<&Column<'v>> {
         self.columns.iter().rfind(|it| it.0 == slot).map(|it| &it.1)
     }
@@ -188,9 +209,27 @@ impl<'a: 'v, 'v> Executor<'a> {
         })
     }
 
-    /// Gives `sink` each batch of a pipeline. Batches start small, so that a `LIMIT` reads at most twice the rows that it
-    /// needs.
+    /// Gives `sink` the rows of the input in batches. `None` if its last operator does not run on batches.
+    ///
+    /// Batches start small, so that a `LIMIT` reads at most twice the rows that it needs.
+    #[inline]
     pub(super) fn stream(
+        &mut self,
+        input: Input<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Option<Result<Flow>> {
+        if let Some(pipeline) = self.scanned(input) {
+            return Some(self.stream_scan(&pipeline, sink));
+        }
+        // A later write must not run while earlier rows wait, and a fragment holds its rows back itself.
+        let may_gather = !self.program.writes && self.worker.is_none();
+        let pipeline = may_gather.then(|| self.gathered(input))??;
+        Some(self.gather(&pipeline, 1, &mut |it, steps, batch| {
+            it.produce_batches(steps, batch, sink)
+        }))
+    }
+
+    fn stream_scan(
         &mut self,
         pipeline: &Pipeline<'v, &'v Scan>,
         sink: BatchSink<'_, 'a, 'v>,
@@ -199,7 +238,10 @@ impl<'a: 'v, 'v> Executor<'a> {
             let (mut candidates, mut size) = (it.candidates(pipeline.start)?, 1);
             loop {
                 let nodes = it.next_nodes(&mut candidates, size)?;
-                proceed!(it.run_steps(pipeline.start.slot, &nodes, pipeline.steps, sink));
+                for batch in Batch::of_nodes(pipeline.start.slot, &nodes) {
+                    it.budget.work(batch.len)?;
+                    proceed!(it.produce_batches(pipeline.steps, &batch, sink));
+                }
                 if nodes.len() < size {
                     return Ok(Flow::Continue);
                 }
@@ -230,7 +272,9 @@ impl<'a: 'v, 'v> Executor<'a> {
         {
             self.consume(before, |it| it.feed_scan(start, steps, consumer))
         } else if let Some(pipeline) = self.gathered(input) {
-            self.feed_gathered(&pipeline, consumer)?;
+            let _ = self.gather(&pipeline, BATCH_ROWS.get(), &mut |it, steps, batch| {
+                it.feed_steps(steps, batch, consumer)
+            })?;
             self.vacate(input.consumer)
         } else {
             self.consume(input, |it| consumer.take_row(it))
@@ -245,10 +289,39 @@ impl<'a: 'v, 'v> Executor<'a> {
         steps: &'v [Operator],
         consumer: &mut dyn Consumer<'a, 'v>,
     ) -> Result<()> {
-        self.run_steps(slot, nodes, steps, &mut |it, batch| {
-            it.feed_batch(batch, consumer)
+        for batch in Batch::of_nodes(slot, nodes) {
+            self.budget.work(batch.len)?;
+            let _ = self.feed_steps(steps, &batch, consumer)?;
+        }
+        Ok(())
+    }
+
+    /// Gives a consumer the rows that the steps make of a batch.
+    fn feed_steps(
+        &mut self,
+        steps: &'v [Operator],
+        first: &Batch<'v>,
+        consumer: &mut dyn Consumer<'a, 'v>,
+    ) -> Result<Flow> {
+        let (steps, items) = match steps.split_last() {
+            // `PROFILE` counts the rows of the projection.
+            Some((last, before))
+                if let Op::Project(items) = &last.op
+                    && self.row_counts.is_none() =>
+            {
+                (before, &items[..])
+            }
+            _ => (steps, &[][..]),
+        };
+        self.produce_batches(steps, first, &mut |it, mut batch| {
+            consumer.thin(it, items, &mut batch);
+            match batch.len {
+                0 => Ok(Flow::Continue),
+                _ => it.project_batch(items, batch, &mut |it, batch| {
+                    it.feed_batch(batch, consumer)
+                }),
+            }
         })
-        .map(drop)
     }
 
     fn feed_batch(
@@ -270,6 +343,9 @@ pub(super) trait Consumer<'a, 'v> {
 
     /// Removes from a batch the rows that it can deal with in columns. It gets the others one by one.
     fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()>;
+
+    /// Removes from a batch rows that it would not keep, before these items are projected. That must hide no error.
+    fn thin(&self, _: &Executor<'a>, _: &'v [(Slot, Expr)], _: &mut Batch<'v>) {}
 
     /// What another thread can do for it with later rows, if anything.
     fn task(&self) -> Option<Task<'v>>;

@@ -1,6 +1,6 @@
-//! Scans, expansions, filters, projections and optional matches on batches.
+//! Scans, expansions, filters and projections on batches.
 
-use super::{BATCH_ROWS, Batch, BatchSink, Column, VALUE_BYTES_MAX, positions};
+use super::{BATCH_ROWS, Batch, BatchSink, Column, VALUE_BYTES_MAX, picked, positions};
 use crate::error::Result;
 use crate::execute::expand::HUB_DEGREE_MIN;
 use crate::execute::{Executor, Flow, proceed};
@@ -35,19 +35,27 @@ impl<'a: 'v, 'v> Executor<'a> {
         // An expansion's batches start as small as the first one.
         let mut size = first.len.max(1);
         self.produce_batches(before, first, &mut |it, batch| {
-            it.step(&last.op, batch, &mut size, sink)
+            it.step(last, batch, &mut size, sink)
         })
     }
 
     /// Gives `sink` the batches that an operator makes of one. An expansion makes them of about `size` rows.
     pub(super) fn step(
         &mut self,
-        op: &'v Op,
+        operator: &'v Operator,
         batch: Batch<'v>,
         size: &mut usize,
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
-        match op {
+        match &operator.op {
+            op @ Op::VariableExpand(it) => self.variable_batch((op, it), &batch, size, sink),
+            op @ Op::Optional(plan, slots)
+                if self.worker.is_none()
+                    && batch.admitted(std::slice::from_ref(operator)) == 0
+                    && self.repeats_matches(plan, &batch) == Some(true) =>
+            {
+                self.by_rows((op, slots), &batch, size, sink)
+            }
             Op::Expand(hop, seek) => {
                 let seek = seek.as_deref().filter(|_| self.worker.is_none());
                 self.expand_batch((hop, seek), &batch, size, sink)
@@ -80,22 +88,6 @@ impl<'a: 'v, 'v> Executor<'a> {
             }
         }
         Ok(nodes)
-    }
-
-    /// Gives `sink` the batches that the steps make of a scan's nodes.
-    pub(super) fn run_steps(
-        &mut self,
-        slot: Slot,
-        nodes: &[u32],
-        steps: &'v [Operator],
-        sink: BatchSink<'_, 'a, 'v>,
-    ) -> Result<Flow> {
-        for nodes in nodes.chunks(BATCH_ROWS.get()) {
-            self.budget.work(nodes.len())?;
-            let (len, columns) = (nodes.len(), vec![(slot, Column::Nodes(nodes.to_vec()))]);
-            proceed!(self.produce_batches(steps, &Batch { len, columns }, sink));
-        }
-        Ok(Flow::Continue)
     }
 
     fn expand_batch(
@@ -154,7 +146,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                 let rows = start..end.unwrap_or(found.nodes.len());
                 (start, *size) = (rows.end, BATCH_ROWS.get().min(2 * *size));
                 self.budget.work(rows.len())?;
-                let expanded = batch.expanded(hop, &found, rows);
+                let expanded = batch.expanded((hop, self.is_read), &found, rows);
                 if expanded.len > 0 {
                     proceed!(sink(self, expanded));
                 }
@@ -185,7 +177,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
         // An error counts only if the consumer wants more than the rows before it.
-        let mut outcome = Ok(Flow::Continue);
+        let mut failure = None;
         for condition in conditions {
             self.budget.work(batch.len / 8)?;
             let rows = self.true_rows(condition, &batch).unwrap_or_else(|| {
@@ -195,7 +187,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                     match self.test(condition) {
                         Ok(truth) => rows.extend((truth == Some(true)).then_some(at as u32)),
                         Err(error) => {
-                            outcome = Err(error);
+                            failure = Some((error, batch.pick(&[at as u32])));
                             break;
                         }
                     }
@@ -203,15 +195,21 @@ impl<'a: 'v, 'v> Executor<'a> {
                 rows
             });
             if rows.is_empty() {
-                return outcome;
+                batch.len = 0;
+                break;
             }
             batch.retain(&rows);
         }
-        proceed!(sink(self, batch));
-        outcome
+        if batch.len > 0 {
+            proceed!(sink(self, batch));
+        }
+        failure.map_or(Ok(Flow::Continue), |(error, row)| {
+            self.note_failure(&row, 0);
+            Err(error)
+        })
     }
 
-    fn project_batch(
+    pub(super) fn project_batch(
         &mut self,
         items: &'v [(Slot, Expr)],
         mut batch: Batch<'v>,
@@ -257,58 +255,19 @@ impl<'a: 'v, 'v> Executor<'a> {
         }
         Ok(Flow::Continue)
     }
-
-    fn optional_batch(
-        &mut self,
-        plan: &'v [Operator],
-        batch: &Batch<'v>,
-        sink: BatchSink<'_, 'a, 'v>,
-    ) -> Result<Flow> {
-        // The plan carries along the position of each row, in a slot that nothing reads.
-        let (origin, mut marked) = (self.row.len() - 1, batch.clone());
-        marked
-            .columns
-            .push((origin, Column::Nodes((0..batch.len as u32).collect())));
-        let mut next = 0;
-        proceed!(self.produce_batches(plan, &marked, &mut |it, matches| {
-            let (mut outer, mut inner) = (
-                Vec::with_capacity(2 * matches.len),
-                Vec::with_capacity(2 * matches.len),
-            );
-            for (at, &row) in matches.nodes(origin).unwrap_or_default().iter().enumerate() {
-                for unmatched in next..row {
-                    outer.push(unmatched);
-                    inner.push(NO_HANDLE);
-                }
-                outer.push(row);
-                inner.push(at as u32);
-                next = row + 1;
-            }
-            let (mut joined, own) = (batch.pick(&outer), &matches.columns[marked.columns.len()..]);
-            joined
-                .columns
-                .extend(own.iter().map(|(slot, it)| (*slot, it.pick(&inner))));
-            sink(it, joined)
-        }));
-        let mut rest = batch.pick(&Vec::from_iter(next..batch.len as u32));
-        for operator in plan {
-            if let Op::Expand(hop, _) = &operator.op {
-                let nulls = vec![NO_HANDLE; rest.len];
-                rest.bind(hop, &nulls, &nulls);
-            }
-        }
-        if rest.len > 0 {
-            sink(self, rest)
-        } else {
-            Ok(Flow::Continue)
-        }
-    }
 }
 
 impl Batch<'_> {
-    pub(super) fn bind(&mut self, hop: &Hop, relationships: &[u32], nodes: &[u32]) {
-        self.columns
-            .push((hop.slot, Column::Relationships(relationships.to_vec())));
+    /// Relationships that nothing reads get no column, which every later step would copy.
+    pub(super) fn bind(
+        &mut self,
+        (hop, is_read): (&Hop, &[bool]),
+        relationships: &[u32],
+        nodes: &[u32],
+    ) {
+        if is_read[hop.slot] {
+            (self.columns).push((hop.slot, Column::Relationships(relationships.to_vec())));
+        }
         if let Target::Bind(slot) = hop.to {
             self.columns.push((slot, Column::Nodes(nodes.to_vec())));
         }
@@ -317,21 +276,34 @@ impl Batch<'_> {
     /// A row for each of these relationships that its origin has not used yet.
     pub(super) fn expanded(
         &self,
-        hop: &Hop,
+        (hop, is_read): (&Hop, &[bool]),
         found: &Expansion,
         rows: std::ops::Range<usize>,
     ) -> Self {
-        let mut batch = self.pick(&found.origins[rows.clone()]);
-        batch.bind(hop, &found.relationships[rows.clone()], &found.nodes[rows]);
-        for slot in &hop.distinct_from {
-            if let [
-                Some(Column::Relationships(used)),
-                Some(Column::Relationships(new)),
-            ] = [*slot, hop.slot].map(|it| batch.column(it))
+        let [origins, relationships, nodes] =
+            [&found.origins, &found.relationships, &found.nodes].map(|it| &it[rows.clone()]);
+        let mut are_new = None;
+        for used in hop
+            .distinct_from
+            .iter()
+            .filter_map(|it| self.relationships(*it))
+        {
+            let flags = are_new.get_or_insert_with(|| vec![true; rows.len()]);
+            for ((is_new, origin), relationship) in flags.iter_mut().zip(origins).zip(relationships)
             {
-                batch.retain(&positions(used.iter().zip(new).map(|(a, b)| a != b)));
+                *is_new &= used[*origin as usize] != *relationship;
             }
         }
+        let kept = are_new.filter(|it| it.contains(&false)).map(|flags| {
+            let kept = positions(flags.into_iter());
+            [origins, relationships, nodes].map(|it| picked(it, &kept, NO_HANDLE))
+        });
+        let [origins, relationships, nodes] = (kept.as_ref())
+            .map_or([origins, relationships, nodes], |it| {
+                it.each_ref().map(|it| &it[..])
+            });
+        let mut batch = self.pick(origins);
+        batch.bind((hop, is_read), relationships, nodes);
         batch
     }
 }

@@ -5,7 +5,7 @@ use engram_types::planted;
 use super::{Batch, Column};
 use crate::execute::{Executor, Input};
 use crate::plan::expression::{Expr, Labels, Name, Slot};
-use crate::plan::operator::{Op, Operator, Relation, Scan, Seek, Sort, Target};
+use crate::plan::operator::{Op, Operator, Relation, Scan, Seek, Sort, Target, VariableExpand};
 use crate::store::Token;
 use crate::syntax::ast::{PredicateOp, UnaryOp};
 use crate::value::Value;
@@ -34,6 +34,8 @@ struct Bound {
     projected: Vec<Slot>,
     /// If the batches are made of earlier rows: the slots of those from which the steps take nodes.
     gathered: Option<Vec<Slot>>,
+    /// Whether a step may take its rows one by one. In a fragment, that would cost a round for each.
+    takes_rows: bool,
 }
 
 impl Bound {
@@ -58,7 +60,7 @@ impl Bound {
 
     /// Whether the operator takes batches. It adds the slots that the operator binds.
     ///
-    /// An optional match passes on its rows without a match late, so nothing in it may fail for a row.
+    /// An optional match passes on its rows without a match late, so a step in it that may fail must tell at which row.
     fn admit(&mut self, op: &Op, is_optional: bool) -> bool {
         match op {
             Op::Expand(hop, seek) => {
@@ -78,6 +80,14 @@ impl Bound {
                 }
                 fits
             }
+            Op::VariableExpand(VariableExpand { hop, .. }) if self.takes_rows => {
+                let fits = self.take_nodes(hop.from);
+                self.projected.push(hop.slot);
+                if let Target::Bind(slot) = hop.to {
+                    self.nodes.push(slot);
+                }
+                fits
+            }
             Op::Filter(conditions) => {
                 for condition in conditions {
                     if let Expr::IsNode(slot) = condition {
@@ -85,7 +95,9 @@ impl Bound {
                     }
                 }
 
-                !is_optional || conditions.iter().all(|it| self.cannot_fail_test(it))
+                !is_optional
+                    || self.takes_rows
+                    || conditions.iter().all(|it| self.cannot_fail_test(it))
             }
             Op::Project(items) if !is_optional => {
                 self.projected.extend(items.iter().map(|it| it.0));
@@ -149,7 +161,12 @@ fn first_step(operators: &[Operator]) -> usize {
     let is_step = |it: &&Operator| {
         matches!(
             it.op,
-            Op::Expand(..) | Op::Filter(_) | Op::Project(_) | Op::Optional(..) | Op::Prefetch(_)
+            Op::Expand(..)
+                | Op::VariableExpand(_)
+                | Op::Filter(_)
+                | Op::Project(_)
+                | Op::Optional(..)
+                | Op::Prefetch(_)
         )
     };
     operators.len()
@@ -164,13 +181,14 @@ fn first_step(operators: &[Operator]) -> usize {
 fn multiplies_rows(steps: &[Operator]) -> bool {
     steps.iter().any(|it| match &it.op {
         Op::Expand(hop, _) => matches!(hop.to, Target::Bind(_)),
+        Op::VariableExpand(_) => true,
         Op::Optional(plan, _) => multiplies_rows(plan),
         _ => false,
     })
 }
 
 impl Batch<'_> {
-    /// How many of the first steps can take it. A prefetch stays with the operator that it serves.
+    /// How many of the first steps can take it as columns. A prefetch stays with the operator that it serves.
     pub(super) fn admitted(&self, steps: &[Operator]) -> usize {
         let mut bound = Bound::default();
         for (slot, column) in &self.columns {
@@ -261,6 +279,7 @@ impl Executor<'_> {
             || before.is_current_row()
                 && (*estimated_rows >= LOOKED_UP_ROWS_MIN.get() || multiplies_rows(steps));
         let mut bound = is_large.then(|| Bound::of(start))?;
+        bound.takes_rows = self.worker.is_none();
         (steps.iter().all(|it| bound.admit(&it.op, false))).then_some(Pipeline {
             before,
             start,
@@ -278,6 +297,7 @@ impl Executor<'_> {
             let steps = Some(&input.operators[at..]).filter(|it| multiplies_rows(it))?;
             let mut bound = Bound {
                 gathered: Some(Vec::new()),
+                takes_rows: self.worker.is_none(),
                 ..Bound::default()
             };
             let fits = steps.iter().all(|it| bound.admit(&it.op, false));

@@ -148,10 +148,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         }
         let (head, tail) = steps.split_at(batch.admitted(steps));
         if tail.is_empty() {
-            let fed = self.produce_batches(head, &batch, &mut |it, batch| {
-                it.feed_batch(batch, consumer)
-            });
-            return fed.map(drop);
+            return self.feed_steps(head, &batch, consumer).map(drop);
         }
         let mut slots = written_slots(&fragment.operators[..yielders + head.len()]);
         slots.extend(fragment.inputs.iter().chain([&worker.origin]));
@@ -190,7 +187,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         };
         batch.columns.push((worker.origin, Column::Nodes(origins)));
         if let Seeds::Edges(hop) = worker.fragment.seeds {
-            batch.bind(hop, &seeds.relationships, &seeds.nodes);
+            batch.bind((hop, self.is_read), &seeds.relationships, &seeds.nodes);
             if !hop.distinct_from.is_empty() {
                 let unused = positions(seeds.relationships.iter().enumerate().map(|(at, it)| {
                     batch.load(at, &mut self.row);
@@ -221,7 +218,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             first.len.clamp(1, BATCH_ROWS.get()),
         );
         let mut step = |it: &mut Self, batch: Batch<'v>| {
-            it.step(&last.op, batch, &mut size, &mut |it, batch| {
+            it.step(last, batch, &mut size, &mut |it, batch| {
                 it.count_rows(last, batch.len);
                 sink(it, batch)
             })

@@ -50,6 +50,9 @@ impl Emitter<'_, '_> {
             self.pattern.conditions[seek.condition].is_served = true;
             texts.push(self.pattern.conditions[seek.condition].text);
         }
+        if let Some((_, key)) = facts.iter().find(|it| statistics.seeks[it.0].is_key) {
+            self.planner.derive(slot, &key.value.reads);
+        }
         let labels = &self.pattern.nodes[node].labels;
         self.planner.push(op, |planner| {
             let mut details = planner.slot_name(slot);
@@ -123,7 +126,7 @@ impl Emitter<'_, '_> {
     }
 
     /// Takes the edge, to be expanded from the node `from`.
-    fn hop(&mut self, number: usize, from: usize) -> Result<(Hop, EdgeKind)> {
+    pub fn hop(&mut self, number: usize, from: usize) -> Result<(Hop, EdgeKind)> {
         let edge = &mut self.pattern.edges[number];
         let kind = std::mem::replace(&mut edge.kind, EdgeKind::Done);
         let (reversed, to) = (from != edge.left, edge.other_end(from));
@@ -223,7 +226,7 @@ impl Emitter<'_, '_> {
         (!scan.seeks.is_empty()).then(|| Box::new(scan))
     }
 
-    fn push_expansion(&mut self, op: Op, number: usize, from: usize) {
+    pub fn push_expansion(&mut self, op: Op, number: usize, from: usize) {
         let (edge, nodes) = (&self.pattern.edges[number], &self.pattern.nodes);
         self.planner.push(op, |it| {
             let [left, right, from] =

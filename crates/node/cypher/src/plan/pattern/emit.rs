@@ -4,7 +4,7 @@ use engram_types::planted;
 use rustc_hash::FxHashSet;
 
 use super::conditions::{Condition, Text};
-use super::order::{Order, Search};
+use super::order::{Order, Search, Step};
 use super::statistics::Statistics;
 use super::{EdgeKind, Pattern};
 use crate::error::Result;
@@ -26,6 +26,8 @@ pub(super) struct Emitter<'e, 'q> {
     pub filled: FxHashSet<Slot>,
     /// False on the build side of a join, which cannot read the row.
     pub is_correlated: bool,
+    /// True on the build side of a join with neighbours, which reads only the fixed slots of the row.
+    pub reads_only_fixed: bool,
     /// The conditions that have not been written.
     pub pending: Vec<usize>,
     /// The edges that have been written, without shortest paths.
@@ -54,6 +56,7 @@ impl<'q> Planner<'q> {
             planner: self,
             filled: bound.map(|it| it.slot).collect(),
             is_correlated: true,
+            reads_only_fixed: false,
             pending: (0..pattern.conditions.len()).collect(),
             expanded: Vec::new(),
             statistics,
@@ -133,7 +136,11 @@ impl Emitter<'_, '_> {
     }
 
     pub fn can_read(&self, slots: &[Slot]) -> bool {
-        let is_outer = |it: Slot| self.is_correlated && it < self.pattern.first_slot;
+        let is_outer = |it: Slot| {
+            self.is_correlated
+                && it < self.pattern.first_slot
+                && (!self.reads_only_fixed || self.planner.slots[it].is_fixed)
+        };
         slots
             .iter()
             .all(|it| is_outer(*it) || self.filled.contains(it))
@@ -164,11 +171,18 @@ impl Emitter<'_, '_> {
 
     fn part(&mut self, part: &[usize], mut order: Order) -> Result<()> {
         let rows = self.planner.frame.rows;
-        if self.seek_relationship(part, &order)? {
+        if self.seek_relationship(part, &order)? || self.join_neighbors(&order)? {
             self.settle()?;
             order = self.order(part)?;
         }
-        for step in order.steps {
+        self.steps(&order.steps)?;
+        self.planner.frame.rows = rows;
+        self.planner.scale_rows(order.rows);
+        Ok(())
+    }
+
+    pub fn steps(&mut self, steps: &[Step]) -> Result<()> {
+        for step in steps {
             match step
                 .edge
                 .filter(|&it| self.can_read(&self.pattern.edges[it].reads))
@@ -179,8 +193,6 @@ impl Emitter<'_, '_> {
             self.prefetch_node(step.node);
             self.settle()?;
         }
-        self.planner.frame.rows = rows;
-        self.planner.scale_rows(order.rows);
         Ok(())
     }
 
@@ -394,7 +406,7 @@ impl Emitter<'_, '_> {
     }
 
     /// After a join, demands that the edges of its two sides share no relationship.
-    fn keep_apart(&mut self, earlier: Vec<usize>) {
+    pub fn keep_apart(&mut self, earlier: Vec<usize>) {
         let built = std::mem::replace(&mut self.expanded, earlier);
         let mut tests = Vec::new();
         for &edge in &built {

@@ -12,6 +12,7 @@ mod alternatives;
 mod conditions;
 mod emit;
 mod failures;
+mod neighbor_join;
 mod order;
 mod relationship_seek;
 mod select;

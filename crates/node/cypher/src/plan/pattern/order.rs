@@ -88,6 +88,24 @@ impl Search<'_> {
         (self.is_correlated || !needs.is_correlated) && needs.nodes.iter().all(|&it| is_bound(it))
     }
 
+    /// What to expect at least of an expansion that each row repeats from a node that a key finds, or else 0.
+    ///
+    /// Statements tend to name hubs, and the square root of a type's count lies between its mean and its largest degree.
+    fn repeated_degree(&self, order: &Order, number: usize, from: usize) -> f64 {
+        let (edge, nodes) = (&self.pattern.edges[number], &self.statistics.nodes);
+        let is_looked_up = |it: &Step| it.node == from && it.edge.is_none();
+        let is_named = nodes[from].is_fixed
+            || nodes[from].seeks.iter().any(|it| it.is_key) && order.steps.iter().any(is_looked_up);
+        let is_repeated = is_named
+            && order.steps.iter().any(|it| it.edge.is_some())
+            && self.statistics.may_be_hub(self.pattern, number, from);
+        let pairs = nodes[edge.left].domain * nodes[edge.right].domain;
+        match is_repeated {
+            true => (self.statistics.edges[number].selectivity * pairs).sqrt(),
+            false => 0.0,
+        }
+    }
+
     fn candidate(&self, at: usize, order: &Order, node: usize) -> Candidate {
         let own = &self.statistics.nodes[node];
         let before = |it: usize| order.is_bound[it];
@@ -96,7 +114,7 @@ impl Search<'_> {
         let share = seeks.map(|it| it.selectivity).fold(1.0, f64::min);
         // The cost of getting candidates, their number, and the edge that yields them.
         let mut access = (SCAN_COST, own.scanned * share, None);
-        let (mut rows, mut closed) = (own.domain, 0.0);
+        let (mut rows, mut closed, mut excess) = (own.domain, 0.0, 1.0);
         for &number in &own.edges {
             let (edge, statistics) = (&self.pattern.edges[number], &self.statistics.edges[number]);
             let from = edge.other_end(node);
@@ -105,17 +123,18 @@ impl Search<'_> {
             }
             rows *= statistics.selectivity;
             closed += 1.0;
-            let degree = statistics.degrees[usize::from(from != edge.left)];
+            let mean = statistics.degrees[usize::from(from != edge.left)];
+            let degree = mean.max(self.repeated_degree(order, number, from));
             // Checking a path between two known nodes costs as much as following it, so a scan gains nothing.
             let is_better = match access.2 {
                 Some(_) => degree < access.1,
                 None => {
-                    edge.bounds().is_some()
-                        || EXPAND_COST + degree < access.0 + access.1 * INTO_COST
+                    edge.bounds().is_some() || EXPAND_COST + mean < access.0 + access.1 * INTO_COST
                 }
             };
             if from != node && is_better && self.is_met(&statistics.needs, before) {
                 access = (EXPAND_COST, degree, Some(number));
+                excess = degree / mean.max(f64::MIN_POSITIVE);
             }
         }
         let mut candidate_cost =
@@ -149,7 +168,7 @@ impl Search<'_> {
                 edge: access.2,
             },
             cost: order.cost + order.rows * (access.0 + access.1 * candidate_cost),
-            rows: (order.rows * rows).clamp(1e-3, 1e18),
+            rows: (order.rows * rows * excess.clamp(1.0, 1e6)).clamp(1e-3, 1e18),
         }
     }
 }

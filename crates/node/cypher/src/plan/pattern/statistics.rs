@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 use super::conditions::{Attribute, Condition, Fact};
 use super::{Edge, EdgeKind, Pattern};
 use crate::error::Result;
-use crate::plan::Planner;
+use crate::plan::{FIXED_VALUES_MAX, Planner};
 
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::Relation;
@@ -29,6 +29,8 @@ const SELECTION_TERMS_MAX: usize = 64;
 const LIKELY_LABELS_MAX: usize = 6;
 /// A longer chain may grow so much that a scan at its other end pays.
 const FORCED_EDGES_MAX: usize = 3;
+/// Up to this mean degree, a node is taken to have one such relationship. It is also the guess where none is counted.
+const SINGLE_DEGREE_MAX: f64 = 2.0;
 /// An estimate that rules a scan out wherever an expansion can do.
 const AVOIDED_SCAN_ROWS: f64 = 1e30;
 
@@ -36,6 +38,19 @@ pub(super) struct Statistics {
     pub nodes: Vec<NodeStatistics>,
     pub edges: Vec<EdgeStatistics>,
     pub conditions: Vec<ConditionStatistics>,
+}
+
+impl Statistics {
+    /// Whether one node may have far more relationships of an edge than the average says. Any may have many incoming
+    /// ones, but where nodes have about one outgoing, that is usually a rule of the data.
+    pub fn may_be_hub(&self, pattern: &Pattern, number: usize, from: usize) -> bool {
+        let edge = &pattern.edges[number];
+        let (side, direction) = match from == edge.left {
+            true => (0, edge.direction),
+            false => (1, edge.direction.reversed()),
+        };
+        direction != Direction::Outgoing || self.edges[number].degrees[side] > SINGLE_DEGREE_MAX
+    }
 }
 
 #[derive(Default)]
@@ -50,6 +65,8 @@ pub(super) struct NodeStatistics {
     pub conditions: Vec<usize>,
     /// The facts about it that an index can serve, without static labels.
     pub seeks: Vec<SeekStatistics>,
+    /// Whether an earlier clause has bound it to one of a few nodes.
+    pub is_fixed: bool,
 }
 
 pub(super) struct SeekStatistics {
@@ -57,6 +74,8 @@ pub(super) struct SeekStatistics {
     pub fact: usize,
     pub needs: Needs,
     pub selectivity: f64,
+    /// Whether it is an equality that few nodes pass.
+    pub is_key: bool,
 }
 
 pub(super) struct EdgeStatistics {
@@ -131,6 +150,7 @@ impl Planner<'_> {
             nodes.push(NodeStatistics {
                 domain: count,
                 scanned: count,
+                is_fixed: node.is_bound && self.slots[node.slot].is_fixed,
                 ..NodeStatistics::default()
             });
         }
@@ -196,7 +216,6 @@ impl Planner<'_> {
         owners: &Owners<'_>,
         nodes: &mut [NodeStatistics],
     ) -> Result<Vec<ConditionStatistics>> {
-        let graph = self.sources.graph;
         let mut conditions = Vec::new();
         for (at, condition) in pattern.conditions.iter().enumerate() {
             let needs = owners.needs(&condition.term.reads);
@@ -212,15 +231,16 @@ impl Planner<'_> {
                     number.filter(|_| !matches!(fact.attribute, Attribute::Label(_)))
                     && nodes[number].seeks.len() < SELECTION_TERMS_MAX
                 {
-                    let labels = &self.slots[fact.slot].labels;
-                    let own =
-                        fact_selectivity(graph, (pattern, fact), labels, nodes[number].scanned)?;
+                    let own = fact_selectivity(self, (pattern, fact), nodes[number].scanned)?;
                     selectivity = selectivity.min(own);
+                    let is_key = fact.relation.is_equality()
+                        && own * nodes[number].scanned <= FIXED_VALUES_MAX;
                     nodes[number].seeks.push(SeekStatistics {
                         condition: at,
                         fact: position,
                         needs: owners.needs(&fact.value.reads),
                         selectivity: own,
+                        is_key,
                     });
                 }
             }
@@ -462,16 +482,17 @@ fn default_selectivity(condition: &Condition) -> f64 {
     }
 }
 
-/// The share of the `count` nodes with `labels` of which the fact is true.
+/// The share of the `count` nodes with its subject's labels of which the fact is true.
 fn fact_selectivity(
-    graph: &dyn Store,
+    planner: &Planner<'_>,
     (pattern, fact): (&Pattern, &Fact),
-    labels: &[Token],
     count: f64,
 ) -> Result<f64> {
+    let (graph, labels) = (planner.sources.graph, &planner.slots[fact.slot].labels);
     let value_count = match (fact.relation, &fact.value.expr) {
         (Relation::In, Expr::Constant(Value::List(values))) => values.len() as f64,
         (Relation::In, Expr::List(values)) => values.len() as f64,
+        (Relation::In, Expr::Slot(list)) => planner.slots[*list].length.max(UNKNOWN_MEMBERS),
         (Relation::In, _) => UNKNOWN_MEMBERS,
         _ => 1.0,
     };
@@ -496,7 +517,7 @@ fn fact_selectivity(
             && others
                 .filter_map(constant_test)
                 .any(|it| test.close_range(&it));
-        let selection = Selection::new(labels.to_vec(), vec![Predicate { key, test }]);
+        let selection = Selection::new(labels.clone(), vec![Predicate { key, test }]);
         let estimate = graph.estimate(&selection)? as f64;
         // A store that ignores the predicate returns the size of the label.
         if estimate < count {

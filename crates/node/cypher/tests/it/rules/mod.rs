@@ -4,6 +4,7 @@ mod constants;
 mod filters;
 mod joins;
 mod merges;
+mod neighbors;
 mod paths;
 mod random;
 mod reuse;

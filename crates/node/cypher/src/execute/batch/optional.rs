@@ -1,0 +1,105 @@
+//! Optional matches on batches.
+
+use engram_types::planted;
+use rustc_hash::FxHashSet;
+
+use super::{Batch, BatchSink, Column};
+use crate::error::Result;
+use crate::execute::table::key_hash_step;
+use crate::execute::{Executor, Flow, proceed};
+use crate::plan::operator::{Op, Operator};
+use crate::store::{NO_HANDLE, Way};
+
+/// Matching again from a node with fewer relationships costs less than taking its rows from the cache of results.
+const REUSED_DEGREE_MIN: planted::Limit = planted::limit(16, 3);
+
+impl<'a: 'v, 'v> Executor<'a> {
+    pub(super) fn optional_batch(
+        &mut self,
+        plan: &'v [Operator],
+        batch: &Batch<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        // The plan carries along the position of each row, in a slot that nothing reads.
+        let (origin, mut marked) = (self.row.len() - 1, batch.clone());
+        marked
+            .columns
+            .push((origin, Column::Nodes((0..batch.len as u32).collect())));
+        let mut next = 0;
+        let outcome = self.produce_batches(plan, &marked, &mut |it, matches| {
+            let (mut outer, mut inner) = (
+                Vec::with_capacity(2 * matches.len),
+                Vec::with_capacity(2 * matches.len),
+            );
+            for (at, &row) in matches.nodes(origin).unwrap_or_default().iter().enumerate() {
+                for unmatched in next..row {
+                    outer.push(unmatched);
+                    inner.push(NO_HANDLE);
+                }
+                outer.push(row);
+                inner.push(at as u32);
+                next = row + 1;
+            }
+            let (mut joined, own) = (batch.pick(&outer), &matches.columns[marked.columns.len()..]);
+            joined
+                .columns
+                .extend(own.iter().map(|(slot, it)| (*slot, it.pick(&inner))));
+            sink(it, joined)
+        });
+        // The rows without a match that precede a failed one come before its error.
+        let end = match (&outcome, self.failed_row.take()) {
+            (Ok(Flow::Continue), _) => batch.len as u32,
+            (Err(_), Some(failed)) => failed,
+            _ => return outcome,
+        };
+        let mut rest = batch.pick(&Vec::from_iter(next..end));
+        let nulls = vec![NO_HANDLE; rest.len];
+        for operator in plan {
+            match &operator.op {
+                Op::Expand(hop, _) => rest.bind((hop, self.is_read), &nulls, &nulls),
+                Op::VariableExpand(it) => {
+                    let slots = it.hop.filled_slots(self.is_read);
+                    (rest.columns).extend(slots.map(|it| (it, Column::Nodes(nulls.clone()))));
+                }
+                _ => {}
+            }
+        }
+        if rest.len > 0 {
+            proceed!(sink(self, rest));
+        }
+        outcome
+    }
+
+    /// Tells an enclosing optional match the row at which a step fails. The step must have passed on all before it.
+    pub(super) fn note_failure(&mut self, batch: &Batch<'_>, at: usize) {
+        batch.load(at, &mut self.row);
+        self.failed_row = batch.nodes(self.row.len() - 1).map(|it| it[at]);
+    }
+
+    /// Whether most rows would repeat the costly match of an earlier one. Row by row, its result is kept.
+    pub(super) fn repeats_matches(&self, plan: &[Operator], batch: &Batch<'v>) -> Option<bool> {
+        let mut keys = vec![0; batch.len];
+        for slot in &self.program.reusables.get(&plan.first()?.number)?.inputs {
+            if batch.column(*slot).is_some() {
+                for (at, key) in keys.iter_mut().enumerate() {
+                    *key = key_hash_step(*key, batch.column(*slot)?.hash(at));
+                }
+            }
+        }
+        let hop = plan.iter().find_map(|it| match &it.op {
+            Op::Expand(hop, _) => Some(hop),
+            Op::VariableExpand(it) => Some(&it.hop),
+            _ => None,
+        })?;
+        let (direction, types) = (hop.direction, &hop.types[..]);
+        let is_costly = || {
+            let degrees =
+                (self.columns()?).degree_bounds(batch.nodes(hop.from)?, Way { direction, types });
+            let edges: usize = degrees.iter().map(|it| *it as usize).sum();
+            let hops = plan.iter().filter(|it| !matches!(it.op, Op::Filter(_)));
+            let goes_on = hops.count() > 1 || plan.iter().any(|it| !it.subqueries.is_empty());
+            Some(goes_on || edges >= REUSED_DEGREE_MIN.get() * batch.len)
+        };
+        (2 * FxHashSet::from_iter(keys).len() <= batch.len).then(is_costly)?
+    }
+}
