@@ -51,6 +51,6 @@ def rows(results: dict[str, Costs]) -> Iterator[list[str]]:
 
 def show(graph: str, results: dict[str, Costs], report: Report) -> None:
     report.paragraph(f"## {graph}: ratios")
-    report.table("Measure", "Reads", "Geometric mean", "Worst", "Worst read", "Targets")
+    report.table("Measure", "Reads", "Geometric mean", "Worst", "Worst read", "Target")
     for row in rows(results):
         report.row(row)

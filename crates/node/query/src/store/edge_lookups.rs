@@ -116,44 +116,19 @@ impl EngineStore {
     fn scan_by_value(&self, name: (Token, Token), test: &Test) -> Result<Vec<RelationshipId>> {
         // A table pays only from the second lookup on.
         let is_first = self.caches.borrow_mut().searched_edges.insert(name);
-        let mut found = match value_test(test) {
-            plain if is_first && self.direct.is_some() && plain != ValueTest::Exists => {
-                self.search_edge_column(name, &plain)?
-            }
-            _ => {
-                let table = self.edge_table(name)?;
-                (runs_in(&table, test).into_iter().flatten())
-                    .map(|it| it.1)
-                    .collect()
-            }
-        };
-        if test.values().is_none() {
-            self.sort_by_keys(&mut found)?;
+        let (plain, is_range) = (value_test(test), test.values().is_none());
+        if is_first && self.direct.is_some() && plain != ValueTest::Exists {
+            return self.search_edge_column(name, &plain, is_range);
+        }
+        let table = self.edge_table(name)?;
+        let mut found = Vec::from_iter(runs_in(&table, test).into_iter().flatten().map(|it| it.1));
+        if is_range {
+            let keyed = found.iter().map(|it| Ok((self.key_of(*it)?.1, *it)));
+            let mut keyed = keyed.collect::<Result<Vec<_>>>()?;
+            keyed.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+            found = keyed.into_iter().map(|it| it.1).collect();
         }
         Ok(found)
-    }
-
-    /// Only parallel relationships need their whole key, which costs many times more than their ends.
-    fn sort_by_keys(&self, relationships: &mut [RelationshipId]) -> Result<()> {
-        let keyed = relationships.iter().map(|it| {
-            let ends = self.ends(*it)?;
-            Ok(([ends.start, ends.end].map(|it| self.place_of(it).1), *it))
-        });
-        let mut keyed = keyed.collect::<Result<Vec<_>>>()?;
-        keyed.sort_by_key(|it| it.0);
-        let mut sorted = Vec::with_capacity(keyed.len());
-        for run in keyed.chunk_by(|a, b| a.0 == b.0) {
-            if let [only] = run {
-                sorted.push(only.1);
-                continue;
-            }
-            let keys = run.iter().map(|it| Ok((self.key_of(it.1)?.1, it.1)));
-            let mut keys = keys.collect::<Result<Vec<_>>>()?;
-            keys.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-            sorted.extend(keys.into_iter().map(|it| it.1));
-        }
-        relationships.copy_from_slice(&sorted);
-        Ok(())
     }
 
     /// At least the relationships that pass. Observes the ends of each such edge, also those that are missing.
@@ -211,10 +186,12 @@ impl EngineStore {
         self.account().map(|()| table)
     }
 
+    /// In the order of a scan of their sources, or if `is_by_key` in that of their keys.
     fn search_edge_column(
         &self,
         (kind, key): (Token, Token),
         test: &ValueTest,
+        is_by_key: bool,
     ) -> Result<Vec<RelationshipId>> {
         let (mut nodes, mut found) = (self.scan(self.lookup_of(&[]), Vec::new()), Vec::new());
         let way = Way {
@@ -224,10 +201,14 @@ impl EngineStore {
         loop {
             self.link.check_interrupt()?;
             let batch = (nodes.by_ref().take(FIRST_PAGE_NODES.get())).map(|it| Ok(it?.0 as u32));
-            let (batch, mut expansion) =
+            let (mut batch, mut expansion) =
                 (batch.collect::<Result<Vec<u32>>>()?, Expansion::default());
             if batch.is_empty() {
                 return Ok(found);
+            }
+            // Only a short scan is not in the order of hashes.
+            if is_by_key && batch.len() < FIRST_PAGE_NODES.get() {
+                batch.sort_by_key(|it| self.lent().view.hash(*it));
             }
             Columns::expand(self, &batch, 0, way, usize::MAX, &mut expansion);
             let edges = &expansion.relationships;

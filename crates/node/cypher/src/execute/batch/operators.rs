@@ -51,7 +51,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             op @ Op::VariableExpand(it) => self.variable_batch((op, it), &batch, size, sink),
             op @ Op::Optional(plan, slots)
                 if self.worker.is_none()
-                    && batch.admitted(std::slice::from_ref(operator)) == 0
+                    && !batch.stays_in_columns(op)
                     && self.repeats_matches(plan, &batch) == Some(true) =>
             {
                 self.by_rows((op, slots), &batch, size, sink)

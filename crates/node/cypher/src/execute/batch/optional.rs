@@ -73,7 +73,11 @@ impl<'a: 'v, 'v> Executor<'a> {
     /// Tells an enclosing optional match the row at which a step fails. The step must have passed on all before it.
     pub(super) fn note_failure(&mut self, batch: &Batch<'_>, at: usize) {
         batch.load(at, &mut self.row);
-        self.failed_row = batch.nodes(self.row.len() - 1).map(|it| it[at]);
+        // In a fragment, later steps may still hold rows back. The statement's node runs it again after an error.
+        let origins = batch
+            .nodes(self.row.len() - 1)
+            .filter(|_| self.worker.is_none());
+        self.failed_row = origins.map(|it| it[at]);
     }
 
     /// Whether most rows would repeat the costly match of an earlier one. Row by row, its result is kept.

@@ -76,10 +76,11 @@ impl<'a: 'v, 'v> Executor<'a> {
     ) -> Result<Flow> {
         let (hop, (min, max)) = (&expand.hop, length_range(expand.bounds));
         let is_search = expand.is_search(self.is_read);
-        let is_plain = !self.is_read[hop.slot]
+        let filter = &expand.filter;
+        let follows_all = filter.on_node.is_empty() && filter.on_relationship.is_empty();
+        let is_plain = follows_all
+            && !self.is_read[hop.slot]
             && hop.distinct_from.is_empty()
-            && expand.filter.on_node.is_empty()
-            && expand.filter.on_relationship.is_empty()
             && (min <= 1 || !is_search);
         if let Target::Bind(slot) = hop.to
             && is_plain
@@ -97,6 +98,10 @@ impl<'a: 'v, 'v> Executor<'a> {
                 proceed!(sink(self, expanded));
             }
             return Ok(Flow::Continue);
+        }
+        // A fragment fetches the lists of a level together, which its rows would ask for one by one.
+        if self.worker.is_some() && follows_all && !is_plain {
+            self.paths(hop, (max, false), batch)?;
         }
         let slots = Vec::from_iter(hop.filled_slots(self.is_read));
         self.by_rows((op, &slots), batch, size, sink)

@@ -34,8 +34,8 @@ struct Bound {
     projected: Vec<Slot>,
     /// If the batches are made of earlier rows: the slots of those from which the steps take nodes.
     gathered: Option<Vec<Slot>>,
-    /// Whether a step may take its rows one by one. In a fragment, that would cost a round for each.
-    takes_rows: bool,
+    /// Whether it admits only steps that never take their rows one by one.
+    is_strict: bool,
 }
 
 impl Bound {
@@ -80,7 +80,7 @@ impl Bound {
                 }
                 fits
             }
-            Op::VariableExpand(VariableExpand { hop, .. }) if self.takes_rows => {
+            Op::VariableExpand(VariableExpand { hop, .. }) if !self.is_strict => {
                 let fits = self.take_nodes(hop.from);
                 self.projected.push(hop.slot);
                 if let Target::Bind(slot) = hop.to {
@@ -96,7 +96,7 @@ impl Bound {
                 }
 
                 !is_optional
-                    || self.takes_rows
+                    || !self.is_strict
                     || conditions.iter().all(|it| self.cannot_fail_test(it))
             }
             Op::Project(items) if !is_optional => {
@@ -188,8 +188,14 @@ fn multiplies_rows(steps: &[Operator]) -> bool {
 }
 
 impl Batch<'_> {
-    /// How many of the first steps can take it as columns. A prefetch stays with the operator that it serves.
-    pub(super) fn admitted(&self, steps: &[Operator]) -> usize {
+    /// Whether a step can take it without going through its rows one by one.
+    pub(super) fn stays_in_columns(&self, step: &Op) -> bool {
+        let mut bound = self.bound();
+        bound.is_strict = true;
+        bound.admit(step, false)
+    }
+
+    fn bound(&self) -> Bound {
         let mut bound = Bound::default();
         for (slot, column) in &self.columns {
             match column {
@@ -198,6 +204,12 @@ impl Batch<'_> {
                 Column::Cells(_) | Column::Values(..) => bound.projected.push(*slot),
             }
         }
+        bound
+    }
+
+    /// How many of the first steps can take it. A prefetch stays with the operator that it serves.
+    pub(super) fn admitted(&self, steps: &[Operator]) -> usize {
+        let mut bound = self.bound();
         let first = steps.iter().take(OPERATORS_MAX);
         match first.take_while(|it| bound.admit(&it.op, false)).count() {
             all if all == steps.len() => all,
@@ -224,6 +236,7 @@ impl Pipeline<'_, &Scan> {
     /// The property of the scanned nodes by which a sort goes first, if skipping nodes can hide no error.
     pub fn sorted_property(&self, sort: &Sort) -> Option<Token> {
         let (mut bound, mut key) = (Bound::of(self.start), &sort.keys.first()?.0);
+        bound.is_strict = true;
         let cannot_fail = self.steps.iter().all(|step| match &step.op {
             Op::Project(items) => {
                 let item = items
@@ -279,7 +292,6 @@ impl Executor<'_> {
             || before.is_current_row()
                 && (*estimated_rows >= LOOKED_UP_ROWS_MIN.get() || multiplies_rows(steps));
         let mut bound = is_large.then(|| Bound::of(start))?;
-        bound.takes_rows = self.worker.is_none();
         (steps.iter().all(|it| bound.admit(&it.op, false))).then_some(Pipeline {
             before,
             start,
@@ -297,7 +309,6 @@ impl Executor<'_> {
             let steps = Some(&input.operators[at..]).filter(|it| multiplies_rows(it))?;
             let mut bound = Bound {
                 gathered: Some(Vec::new()),
-                takes_rows: self.worker.is_none(),
                 ..Bound::default()
             };
             let fits = steps.iter().all(|it| bound.admit(&it.op, false));

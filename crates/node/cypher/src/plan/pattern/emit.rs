@@ -171,9 +171,12 @@ impl Emitter<'_, '_> {
 
     fn part(&mut self, part: &[usize], mut order: Order) -> Result<()> {
         let rows = self.planner.frame.rows;
-        if self.seek_relationship(part, &order)? || self.join_neighbors(&order)? {
+        if self.seek_relationship(part, &order)? {
             self.settle()?;
             order = self.order(part)?;
+        } else if self.join_neighbors(&order)? {
+            self.settle()?;
+            order.steps = self.order(part)?.steps;
         }
         self.steps(&order.steps)?;
         self.planner.frame.rows = rows;
@@ -202,9 +205,19 @@ impl Emitter<'_, '_> {
             let work = self.pending.len() + self.pattern.edges.len();
             self.planner.sources.budget.work(work)?;
             self.build_paths();
-            // A subquery costs more than closing a cycle, so it waits for that.
+            // A subquery costs more than closing a cycle, so it waits for that. So does a property, if one end is fixed.
             let closing = self.closing_edge();
-            let ready = self.take_ready(|it| closing.is_none() || it.term.subqueries.is_empty());
+            let is_cheap = closing.is_some_and(|it| {
+                let ends = [self.pattern.edges[it].left, self.pattern.edges[it].right];
+                let is_fixed =
+                    |it: &usize| self.planner.slots[self.pattern.nodes[*it].slot].is_fixed;
+                ends.iter().filter(|it| is_fixed(it)).count() == 1
+            });
+            let ready = self.take_ready(|it| match closing {
+                None => true,
+                Some(_) if is_cheap => it.tests_labels(),
+                Some(_) => it.term.subqueries.is_empty(),
+            });
             self.filter(ready);
             if self.planner.stage_is_full() {
                 self.planner.barrier(self.planner.frame.clause_start)?;

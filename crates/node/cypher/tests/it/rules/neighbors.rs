@@ -2,7 +2,7 @@
 
 use engram_cypher::MemoryStore;
 
-use super::{assert_answers, assert_no_cliff, measure, people};
+use super::{assert_answers, measure, people};
 use crate::support::{Observed, attempt, graph, lines, options, read, write};
 
 /// The name of each operator that the statement's plan has.
@@ -38,7 +38,7 @@ fn the_side_of_a_fixed_hub_is_matched_once() {
         format!("WITH t, p LIMIT 1000 MATCH {pattern} RETURN sum(p.n)"),
         format!("OPTIONAL MATCH {pattern} RETURN sum(p.n + 0 * m.id)"),
         format!("RETURN sum(p.n * size([{pattern} | m]))"),
-        format!("WHERE EXISTS {{ {pattern} }} RETURN sum(p.n)"),
+        format!("WITH t, p WHERE EXISTS {{ {pattern} }} RETURN sum(p.n)"),
     ] {
         let text = format!("MATCH (t:Tag {{id: 0}}), (p:P) {rest}");
         assert!(operators(&store, &text).contains("NeighborJoin"), "{text}");
@@ -50,11 +50,16 @@ fn the_side_of_a_fixed_hub_is_matched_once() {
 
 #[test]
 fn a_hub_among_the_rows_is_not_listed_for_each() {
-    assert_no_cliff(&[(
-        "MATCH (a:P {n: 7}), (:P)-[:IN]->(c) WITH a, c LIMIT 100000
-         MATCH (a)-[:KNOWS]-(b)-[:IN]->(c) RETURN count(*)",
-        "MATCH (:P)-[:IN]->(c) WITH c, count(*) AS n MATCH (:P {n: 7})-[:KNOWS]-(b)-[:IN]->(c) RETURN sum(n)",
-    )]);
+    let (store, rows, residents) = (people(3000), 3000, 300);
+    let text = "MATCH (a:P {n: 7}), (:P)-[:IN]->(c) WITH a, c LIMIT 9999 MATCH (a)-[:KNOWS]-(b)-[:IN]->(c) RETURN count(*)";
+    assert!(operators(&store, text).contains("NeighborJoin"));
+    let friends = lines(&read(
+        &store,
+        "MATCH (:P {n: 7})-[:KNOWS]-() RETURN 300 * count(*)",
+    ));
+    let (count, work) = measure(&Observed::new(&store), text);
+    assert_eq!(count, Ok(friends.join("")));
+    assert!(work < rows * residents / 4, "{work}");
 }
 
 #[test]
