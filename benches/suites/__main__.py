@@ -57,8 +57,8 @@ def loaded(graph: Graph, options: argparse.Namespace, scratch: Path) -> Iterator
     files, binary = graph.workload, options.binary.resolve()
     sides = {
         THREE_NODES: engines.engram(THREE_NODES, graph, binary, nodes=3),
-        NEUG: library.loaded(NEUG, files, for_neug.loader(scratch / "neug/rows"), options.neug),
-        LADYBUG: library.loaded(LADYBUG, files, for_ladybug.loader(scratch / "ladybug/rows")),
+        NEUG: library.loaded(NEUG, files, for_neug.loader(scratch / "neug/rows.csv"), options.neug),
+        LADYBUG: library.loaded(LADYBUG, files, for_ladybug.loader(scratch / "ladybug/rows.csv")),
         FALKORDB: engines.falkordb(graph, options.falkordb.resolve(), scratch / "falkordb"),
     }
     chosen = [engines.engram(ENGRAM, graph, binary), *(sides[SIDES[it]] for it in options.sides)]
