@@ -154,9 +154,17 @@ RULES: dict[str, list[Rule]] = {
             r"DISTINCT (person1, person2, city1), score \+ \(CASE WHEN (\w) IS NULL (.*?)\) AS",
             r"\1, score, count(\2.id) AS found WITH \1, score + (CASE WHEN found = 0 \3) AS",
         ),
-        # A sort needs a limit.
-        (r"(person2.id ASC) WITH", r"\1 LIMIT 1000000 WITH"),
-        (r"\[0\]", "[1]"),
+        # `collect` does not keep the order of a sort.
+        (
+            r"ORDER BY city1.*",
+            """WITH city1, max(score) AS best,
+                collect({a: person1.id, b: person2.id, s: score}) AS pairs
+            UNWIND pairs AS p WITH city1, best, p.a AS a, p.b AS b, p.s AS s WHERE s = best
+            WITH city1, best, min(a) AS first, collect({a: a, b: b}) AS ties
+            UNWIND ties AS t WITH city1, best, first, t.a AS a, t.b AS b WHERE a = first
+            RETURN first, min(b) AS second, city1.name, best
+            ORDER BY best DESC, first, second LIMIT 100""",
+        ),
     ],
     "bi-16": [
         (
