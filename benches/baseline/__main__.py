@@ -54,9 +54,7 @@ def main() -> int:
     if "writes" in parts:
         writes.run(comparison, partitions=1)
         writes.run(comparison, partitions=3)
-    if report.failures:
-        report.paragraph("## Failures")
-        report.paragraph("\n".join(f"- {it}" for it in report.failures))
+    report.show_failures()
     return 1 if report.failures else 0
 
 

@@ -178,9 +178,7 @@ def main() -> int:
     finally:
         if outcomes:
             summary.show(outcomes, report)
-        if report.failures:
-            report.paragraph("## Failures")
-            report.paragraph("\n".join(f"- {it}" for it in report.failures))
+        report.show_failures()
     return 1 if report.failures else 0
 
 

@@ -80,9 +80,7 @@ def main() -> int:
         for part in options.parts or PARTS:
             run(part, options, data, report)
     finally:
-        if report.failures:
-            report.paragraph("## Failures")
-            report.paragraph("\n".join(f"- {it}" for it in report.failures))
+        report.show_failures()
         if options.output:
             options.output.parent.mkdir(parents=True, exist_ok=True)
             options.output.write_text("\n".join(report.lines) + "\n")

@@ -7,8 +7,6 @@ from typing import Any
 
 from . import load
 
-SHORT, COMPLEX, COUNTS = "short reads", "complex reads", "counts"
-
 Rows = list[list[Any]]
 
 
@@ -42,7 +40,6 @@ class Case:
 @dataclass(frozen=True)
 class Query:
     name: str
-    group: str
     text: str
     columns: list[str]
     cases: list[Case]
@@ -79,8 +76,7 @@ def snb(data: Path) -> Workload:
         name, columns = case["query"], case["columns"]
         if name not in queries:
             text = (root / f"queries/{name}.cypher").read_text()
-            group = SHORT if name.startswith("short") else COMPLEX
-            queries[name] = Query(name, group, text, columns, [])
+            queries[name] = Query(name, text, columns, [])
         lists = [columns.index(it) for it in case.get("unordered_lists", ())]
         queries[name].cases.append(Case(case["parameters"], case["rows"], case["ordered"], lists))
     return Workload("snb", data / "graphs/ldbc-snb", root / "load.json", list(queries.values()))
@@ -91,5 +87,5 @@ def lsqb(data: Path, graph: str) -> Workload:
     queries = []
     for name, count in json.loads((root / "expected.json").read_text())[graph].items():
         text = (root / f"queries/{name}.cypher").read_text()
-        queries.append(Query(name, COUNTS, text, ["count"], [Case({}, [[count]])]))
+        queries.append(Query(name, text, ["count"], [Case({}, [[count]])]))
     return Workload(f"lsqb-{graph.replace('.', '-')}", root / graph, None, queries)

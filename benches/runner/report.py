@@ -29,6 +29,11 @@ class Report:
         """For a wrong answer or an error. A time that misses its target is only reported."""
         self.failures.append(reason)
 
+    def show_failures(self) -> None:
+        if self.failures:
+            self.paragraph("## Failures")
+            self.paragraph("\n".join(f"- {it}" for it in self.failures))
+
 
 def print_header(title: str, *columns: str) -> None:
     """Begins a table, for a benchmark that keeps no report. The manual selects it by its title."""

@@ -125,9 +125,7 @@ def main() -> int:
                 run(copies, options, Path(scratch), report)
             except Diverged as error:
                 report.fail(f"a write failed: {error}")
-    if report.failures:
-        report.paragraph("## Failures")
-        report.paragraph("\n".join(f"- {it}" for it in report.failures))
+    report.show_failures()
     return 1 if report.failures else 0
 
 
