@@ -73,6 +73,7 @@ pub const ALL: &[Scenario] = &[
         bugs: &[
             "gather-forgets-reads",
             "mirror-ignores-changes",
+            "part-keeps-guessed-counts",
             "removed-ends-exist",
             "stream-sends-unchecked-rows",
         ],

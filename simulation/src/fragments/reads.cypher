@@ -145,7 +145,25 @@ MATCH p = shortestPath((:Item {n: 1})-[*]-(:Item {n: 40})) RETURN [n IN nodes(p)
 
 MATCH (a:Rare), (b:Topic) MATCH p = allShortestPaths((a)-[*..3]->(b)) RETURN a.n, b.name, length(p)
 
+MATCH (t:Topic)<-[:ABOUT]-(a) WITH t, collect(a) AS all RETURN t.name, [a IN all WHERE (a)-[:JUMP]->()<-[:NEXT]-(:Even) | a.n]
+
+MATCH (a:Item)-[:JUMP]->(b) RETURN a.kind, sum(size([(b)<-[:NEXT]-(c)<-[r:JUMP]-(d) | [properties(r), labels(d), elementId(c)]]))
+
+MATCH (a:Item) CALL (a) { MATCH (a)-[:JUMP]->(b) WITH DISTINCT b MATCH (b)<--(:Even) RETURN count(*) AS ways } RETURN a.n, ways
+
+MATCH (a:Item) UNWIND [(a)-[:NEXT]->(b) | b] AS b RETURN b.n, COUNT { (b)<--() }, 12 / COUNT { (b)<-[:NEXT]-() }
+
+MATCH (a:Even) CALL (a) { MATCH (a)-[:NEXT]->(b) RETURN b UNION ALL MATCH (a)<-[:JUMP]-(b) RETURN b } RETURN a.n, b.n
+
+MATCH (a:Item)-[:JUMP]->(b) WHERE a.n < 20 AND a <> b MATCH p = SHORTEST 2 (a)-[:NEXT|LIKES]-+(b) RETURN a.n, length(p)
+
+MATCH (t:Topic {name: 'topic1'}) MATCH (a:Item) RETURN a.n, [(t)<-[:ABOUT]-(m)-[:JUMP]->(a) | m.n]
+
+MATCH (a:Item)-[:LIKES]-(b)-[:LIKES]-(c)-[:NEXT]->() WHERE a <> c AND NOT (a)-[:JUMP|NEXT]-(c) RETURN a.kind, count(*)
+
 UNWIND range(0, 39) AS n MATCH (a:Item {n: n})-[:JUMP]->(b) RETURN a.kind, b.n, n
+
+UNWIND range(0, 30) AS n MATCH (a:Item) WHERE n <= a.score < 2 * n RETURN n, a.n
 
 UNWIND [1, 2, 3] AS n MATCH (a:Item) WHERE a.score < n RETURN n, sum(a.price)
 

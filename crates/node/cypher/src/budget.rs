@@ -6,7 +6,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::options::Options;
 
 /// Units of work between two calls of the interrupt callback. A unit is about one row or one relationship.
-const WORK_PER_CHECK: usize = 2048;
+pub(crate) const WORK_PER_CHECK: usize = 2048;
 /// Growth of the memory in use between two calls of [`Options::memory`].
 const GRANT_BYTES: usize = 1 << 20;
 

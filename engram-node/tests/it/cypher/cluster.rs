@@ -415,6 +415,15 @@ async fn large_pages_send_little_and_group_late() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rounds_of_nested_operators_follow_hops() {
+    let cluster = Cluster::start().await;
+    let here = create(&cluster.root, "here", 1, 3).await;
+    let apart = create(&cluster.root, "apart", 3, 1).await;
+    super::nested_rounds::follow_hops(&here, &apart).await;
+    assert_eq!(cluster.declined().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn statements_run_where_the_data_is() {
     let cluster = Cluster::start().await;
     let mut spaces = Vec::new();

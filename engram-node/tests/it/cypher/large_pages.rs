@@ -23,7 +23,7 @@ async fn assert_rows(space: &SpaceClient, text: &str, expected: &str) {
 }
 
 /// The rounds and the bytes of an operator of a statement.
-async fn traffic_of(space: &SpaceClient, text: &str, operator: &str) -> [u64; 2] {
+pub async fn traffic_of(space: &SpaceClient, text: &str, operator: &str) -> [u64; 2] {
     let plan = space.run(&format!("PROFILE {text}")).await.plan;
     let found = plan.iter().find(|it| it.name == operator).unwrap();
     let (rounds, bytes) = found.details.split_once(", bytes: ").unwrap();

@@ -23,6 +23,7 @@ mod large_schemas;
 mod layouts;
 mod limits;
 mod loading;
+mod nested_rounds;
 mod older_names;
 mod pushdown;
 mod ranges;

@@ -151,7 +151,7 @@ pub async fn one_seed_gives_many_pages(space: &SpaceClient, declined: impl Async
     );
 }
 
-/// The seeks are no fragment, which would start again for each row. What follows them is one, for all rows.
+/// The seeks are no fragment, which would start again for each row. They share their rounds, as does what follows them.
 pub async fn range_seeks_under_many_rows(here: &SpaceClient, space: &SpaceClient) {
     let text =
         "PROFILE UNWIND range(1, 100) AS n MATCH (a:Item) WHERE n <= a.n < n + 2 RETURN n, a.kind";
@@ -163,6 +163,8 @@ pub async fn range_seeks_under_many_rows(here: &SpaceClient, space: &SpaceClient
         "{:?}",
         answer.plan
     );
+    let rounds = rounds_of(&answer.plan, "Network");
+    assert!(rounds.is_some_and(|it| it <= 8), "{:?}", answer.plan);
 }
 
 /// `space` has partitions on other nodes.

@@ -558,6 +558,11 @@ pub const REGISTRY: &[Bug] = &[
         "records: embeddings that no search can reach",
     ),
     bug(
+        "part-keeps-guessed-counts",
+        "a fragment keeps the degrees that a dry run has guessed",
+        "fragments: rows differ from those of the statement without fragments",
+    ),
+    bug(
         "participant-aborts-alone",
         "recovery aborts an old lock without asking the transaction's home",
         "transactions: a part of a commit is aborted",
@@ -615,6 +620,16 @@ pub const REGISTRY: &[Bug] = &[
     bug(
         "query-count-keeps-null-branch",
         "a count multiplies the matches that hang from an optional match, and so counts its row without a match",
+        "the query tester: rows differ from those of its evaluator",
+    ),
+    bug(
+        "query-count-subtracts-twice",
+        "a count subtracts a match once for each condition that rules it out",
+        "the query tester: rows differ from those of its evaluator",
+    ),
+    bug(
+        "query-join-ignores-inputs",
+        "a join keeps the neighbors that it has listed when the node that they hang from changes",
         "the query tester: rows differ from those of its evaluator",
     ),
     bug(

@@ -58,6 +58,7 @@ impl<'a> Executor<'a> {
             matches!(&input.operators.first()?.op, Op::Scan(scan) if scan.slot == branch.from);
         if !is_scanned
             || branch.is_optional
+            || branch.is_listed
             || !branch.branches.is_empty()
             || branch.direction == Direction::Both
         {

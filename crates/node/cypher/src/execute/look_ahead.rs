@@ -1,6 +1,6 @@
 //! Tells a remote store the lookups of many rows before the first is made.
 
-use std::ops::Range;
+use std::ops::{Bound, Range};
 
 use super::nested::{PREFETCH_ROWS_MAX, PREFETCH_ROWS_MIN};
 use super::table::Table;
@@ -9,15 +9,29 @@ use crate::error::Result;
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::look_ahead::{EndSearch, RowLookup, ends_found_first};
 use crate::plan::operator::{LookAhead, Operator};
-use crate::store::Store as _;
+use crate::store::{Selection, Store as _, Test};
 use crate::value::Value;
 
 /// The pairs of nodes in one hint, and the longest id among them. Further ones are looked up one by one.
 const HINTED_PAIRS_MAX: usize = 16 << 10;
 const HINTED_ID_BYTES_MAX: usize = 512;
+const HINTED_RANGE_BYTES_MAX: usize = 1 << 10;
 
 /// Some rows of a table, and its slots.
 type Rows<'t> = (&'t Table<'t>, Range<usize>, &'t [Slot]);
+
+/// What the ends of a range take. More than any hint may, for another test.
+fn range_bytes(test: &Test) -> usize {
+    let bytes = |end: &Bound<Value>| match end {
+        Bound::Included(it) | Bound::Excluded(it) => it.size_bytes(),
+        Bound::Unbounded => 0,
+    };
+    match test {
+        Test::Range(low, high) => bytes(low) + bytes(high),
+        Test::StartsWith(prefix) => 2 * prefix.len(),
+        _ => usize::MAX,
+    }
+}
 
 impl<'a> Executor<'a> {
     /// The last row of a batch is the current one, so replaying a batch leaves the slots as earlier operators set them.
@@ -131,9 +145,10 @@ impl<'a> Executor<'a> {
         let starts = rows.clone().step_by(PREFETCH_ROWS_MAX.get());
         for (start, lookup) in starts.flat_map(|start| lookups.iter().map(move |it| (start, it))) {
             let mut keys = Vec::from_iter(lookup.keys.iter().map(|it| (it.0, Vec::<Value>::new())));
-            let (mut held, mut pairs) = (self.budget.reserve(), Vec::new());
+            let (mut held, mut pairs, mut ranges) = (self.budget.reserve(), Vec::new(), Vec::new());
             for at in start..rows.end.min(start + PREFETCH_ROWS_MAX.get()) {
-                self.budget.work(keys.len() + lookup.pairs.len())?;
+                self.budget
+                    .work(keys.len() + lookup.range.len() + lookup.pairs.len())?;
                 self.load(table.row(at), slots);
                 for ((_, expr), (_, values)) in lookup.keys.iter().zip(&mut keys) {
                     // The lookup itself reports an error, if its row is reached.
@@ -143,8 +158,15 @@ impl<'a> Executor<'a> {
                         values.push(value);
                     }
                 }
+                if let Ok(Some(range)) = self.predicates(&lookup.range)
+                    && let [only] = &range[..]
+                    && range_bytes(&only.test) <= HINTED_RANGE_BYTES_MAX
+                {
+                    ranges.push(Selection::new(lookup.labels.clone(), range));
+                }
                 self.add_pairs(&lookup.pairs, &mut pairs);
             }
+            self.graph.store.prefetch_ranges(&ranges)?;
             self.graph.store.prefetch_lookups(&lookup.labels, &keys)?;
             self.graph.prefetch_pairs(&pairs)?;
         }

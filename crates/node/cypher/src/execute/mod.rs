@@ -50,6 +50,7 @@ use self::output::Results;
 pub(crate) use self::pushdown::run_fragment;
 use self::pushdown::{Pushdown, Worker};
 use self::table::Table;
+pub(crate) use self::table::is_same;
 use self::value_join::ValueJoin;
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
@@ -113,6 +114,8 @@ struct Executor<'a> {
     pushdown: Option<Box<Pushdown<'a>>>,
     /// Set if it runs a fragment for another node.
     worker: Option<&'a Worker<'a>>,
+    /// Whether it only finds out what the fragment will read. Some of its reads then get guesses.
+    is_dry: bool,
     row: Vec<Value>,
     /// The values of [`Expr::Once`](plan::expression::Expr::Once).
     constants: FxHashMap<Slot, Value>,
@@ -199,6 +202,7 @@ impl<'a> Executor<'a> {
             is_piece: false,
             pushdown: None,
             worker: None,
+            is_dry: false,
             // The last two slots are for the origins of a fragment and for `optional_batch`.
             row: vec![Value::Null; program.is_read.len() + 2],
             constants: FxHashMap::default(),

@@ -1,5 +1,6 @@
 //! Joins a row's node with its neighbours among matches that do not depend on it. Each row starts from the smaller side.
 
+use engram_types::planted;
 use rustc_hash::FxHashMap;
 
 use super::expand::HUB_DEGREE_MIN;
@@ -47,10 +48,14 @@ impl<'a> Executor<'a> {
         join: &NeighborJoin,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        let Some(from) = self.node_in(join.hop.from)? else {
+        let Some(from) = self.node_in(join.from)? else {
             return Ok(Flow::Continue);
         };
-        let run = || Run::new(join.build[0].number, &join.inputs, &self.row);
+        let inputs = match planted!("query-join-ignores-inputs") {
+            true => &[],
+            false => &join.inputs[..],
+        };
+        let run = || Run::new(join.build[0].number, inputs, &self.row);
         let (version, key) = (self.graph.buffer.version, run());
         let (kept, is_whole) = match self.matches.take(version, run) {
             Some(kept) => (kept, true),
@@ -94,7 +99,15 @@ impl<'a> Executor<'a> {
         matches: &Matches,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        let (hop, mut held, mut pairs) = (&join.hop, self.budget.reserve(), Vec::new());
+        let Some(hop) = &join.hop else {
+            for row in Vec::from_iter(matches.rows_with(from)).into_iter().rev() {
+                self.budget.work(1)?;
+                self.load(&matches.values[row * join.saved.len()..], &join.saved);
+                proceed!(sink(self));
+            }
+            return Ok(Flow::Continue);
+        };
+        let (mut held, mut pairs) = (self.budget.reserve(), Vec::new());
         let mut found = self.spare_neighbors.pop().unwrap_or_default();
         self.neighbors_among(hop, from, matches, &mut found)?;
         let listed_bytes = size_of_val(&*found);

@@ -6,10 +6,8 @@ use super::table::{Groups, Table};
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
 use crate::plan::expression::{Expr, Slot, Subquery, SubqueryResult};
-use crate::plan::hints::Pace;
 use crate::plan::operator::{HashJoin, Operator, Plan, Prefetch};
 use crate::store::{Store, Way};
-use crate::transaction::narrow;
 use crate::value::{NodeId, Value};
 
 /// The rows of a batch for the store's prefetching. Batches start small, so that a `LIMIT` reads little.
@@ -145,39 +143,30 @@ impl<'a> Executor<'a> {
         input: Input<'_>,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        let (worker, most) = (self.worker, self.prefetch_rows_max());
-        let hint = worker
-            .zip(input.consumer)
-            .and_then(|(it, own)| it.hint(own, Pace::Rows));
-        let origin = worker.map(|it| it.origin);
-        let saved = Vec::from_iter(prefetch.saved.iter().copied().chain(origin));
+        // In a fragment only nested plans run row by row, and their dry runs have fetched for many rows.
+        if self.worker.is_some() {
+            return self.produce(input, sink);
+        }
+        let saved = &prefetch.saved[..];
         let mut table = Table::new(self.budget, saved.len());
-        let mut nodes = Vec::new();
-        // A page is as long as its statement can use.
-        let mut rows_max = worker.map_or(PREFETCH_ROWS_MIN.get(), |_| PREFETCH_ROWS_MAX.get());
+        let (mut nodes, mut rows_max) = (Vec::new(), PREFETCH_ROWS_MIN.get());
         let mut flush = |it: &mut Self, table: &mut Table<'a>, nodes: &mut Vec<NodeId>| {
             nodes.sort_unstable();
             nodes.dedup();
-            match (&prefetch.relationships, worker.zip(hint.as_ref())) {
+            match &prefetch.relationships {
                 _ if nodes.is_empty() => {}
-                (_, Some((worker, hint))) => {
-                    let nodes = Vec::from_iter(nodes.iter().map(|it| narrow(it.0)));
-                    for (_, wants) in hint.wants.iter().filter(|it| it.0 == prefetch.node) {
-                        worker.part.fetch(&nodes, wants, hint.reach)?;
-                    }
-                }
-                (Some((direction, types)), None) => match prefetch.other {
+                Some((direction, types)) => match prefetch.other {
                     Some(other) => {
                         let (direction, ends) = (*direction, [prefetch.node, other]);
-                        let pairs = it.pairs_in((table, &saved), ends);
+                        let pairs = it.pairs_in((table, saved), ends);
                         it.graph
                             .prefetch_between(&pairs, Way { direction, types })?
                     }
                     None => it.graph.prefetch_relationships(nodes, *direction, types)?,
                 },
-                (None, None) => it.graph.prefetch_nodes(nodes)?,
+                None => it.graph.prefetch_nodes(nodes)?,
             }
-            let flow = it.replay(table, &saved, sink);
+            let flow = it.replay(table, saved, sink);
             table.clear();
             nodes.clear();
             flow
@@ -186,11 +175,11 @@ impl<'a> Executor<'a> {
             if let Value::Node(node) = it.row[prefetch.node] {
                 nodes.push(node);
             }
-            let _ = table.save(&it.row, &saved)?;
+            let _ = table.save(&it.row, saved)?;
             if table.len() < rows_max {
                 return Ok(Flow::Continue);
             }
-            rows_max = (rows_max * 4).min(most);
+            rows_max = (rows_max * 4).min(PREFETCH_ROWS_MAX.get());
             flush(it, &mut table, &mut nodes)
         });
         // The rows before an error may be all that the statement needs.

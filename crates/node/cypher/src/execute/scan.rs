@@ -6,7 +6,7 @@ use super::table::ENTRY_BYTES;
 use super::{Executor, Flow, Sink, proceed};
 use crate::error::Result;
 use crate::plan::expression::Slot;
-use crate::plan::operator::{Ends, Lookup, LookupKey, Relation, Scan, members};
+use crate::plan::operator::{Ends, Lookup, LookupKey, Relation, Scan, Seek, members};
 use crate::store::{Direction, Nodes, Predicate, Selection, Store, Test, Token};
 use crate::transaction::Entity;
 use crate::value::Value;
@@ -44,8 +44,19 @@ impl<'a> Executor<'a> {
 
     /// None if no node can match.
     pub(super) fn selection(&mut self, scan: &Scan) -> Result<Option<Selection>> {
+        let Some(predicates) = self.predicates(&scan.seeks)? else {
+            return Ok(None);
+        };
+        Ok(Some(Selection {
+            relevant: scan.relevant.clone(),
+            ..Selection::new(self.tokens(&scan.labels)?, predicates)
+        }))
+    }
+
+    /// None if no node can pass.
+    pub(super) fn predicates(&mut self, seeks: &[Seek]) -> Result<Option<Vec<Predicate>>> {
         let mut predicates: Vec<Predicate> = Vec::new();
-        for seek in &scan.seeks {
+        for seek in seeks {
             let value = self.evaluate(&seek.value)?;
             self.weigh(&value)?;
             let Some(test) = seek.relation.test(value)? else {
@@ -59,10 +70,7 @@ impl<'a> Executor<'a> {
                 });
             }
         }
-        Ok(Some(Selection {
-            relevant: scan.relevant.clone(),
-            ..Selection::new(self.tokens(&scan.labels)?, predicates)
-        }))
+        Ok(Some(predicates))
     }
 
     pub(super) fn lookup(&mut self, lookup: &Lookup, sink: Sink<'_, 'a>) -> Result<Flow> {

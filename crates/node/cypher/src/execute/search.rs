@@ -110,7 +110,7 @@ impl<'a> Executor<'a> {
         // The distance of each node but the start, and the first step of the path to it.
         let mut seen = FxHashMap::<NodeId, (usize, RelationshipId)>::default();
         let (mut frontier, mut next, mut found) = (vec![(start, None)], Vec::new(), Vec::new());
-        let mut held = self.budget.reserve();
+        let (mut held, guesses) = (self.budget.reserve(), self.guessed_reads());
         for distance in 0..max {
             self.prefetch_steps(walk, frontier.iter().map(|it| it.0))?;
             for (node, first) in frontier.drain(..) {
@@ -138,7 +138,7 @@ impl<'a> Executor<'a> {
                     }
                 }
             }
-            if next.is_empty() {
+            if next.is_empty() || self.guessed_reads() > guesses {
                 break;
             }
             std::mem::swap(&mut frontier, &mut next);

@@ -138,9 +138,11 @@ impl<'a> Executor<'a> {
         );
         let mut meetings = Vec::from_iter((start == end).then_some(start));
         let (mut held, wants_all) = (self.budget.reserve(), op.all || op.has_conditions);
+        let guesses = self.guessed_reads();
         while meetings.is_empty() {
             let is_exhausted = forward.frontier.is_empty() || backward.frontier.is_empty();
-            if is_exhausted || forward.distance + backward.distance >= max {
+            let is_guessed = self.guessed_reads() > guesses;
+            if is_exhausted || is_guessed || forward.distance + backward.distance >= max {
                 return Ok(None);
             }
             meetings = if forward.frontier.len() <= backward.frontier.len() {

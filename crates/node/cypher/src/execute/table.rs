@@ -24,7 +24,7 @@ pub(super) const BYTES_PER_WORK: usize = 256;
 
 /// Whether two values are one object, or equal scalars that are cheap to compare.
 #[inline]
-pub(super) fn is_same(a: &Value, b: &Value) -> bool {
+pub(crate) fn is_same(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Node(a), Value::Node(b)) => a == b,
         (Value::Int(a), Value::Int(b)) => a == b,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::expression::{Case, Expr, Iteration, Key, Labels, MapSelector, Name, Reduce, Slot};
+use super::rules::count_matches;
 use super::{Planner, unsupported};
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::{self, Kind};
@@ -14,6 +15,9 @@ impl<'q> Planner<'q> {
         self.sources.budget.work(1)?;
         if let Some(slot) = self.substitute(expr) {
             return Ok(Expr::Slot(self.read(slot)));
+        }
+        if let Some(rewritten) = count_matches::apply(self, expr) {
+            return rewritten;
         }
         match &expr.kind {
             ExprKind::Literal(literal) => Ok(Expr::Constant(literal_value(literal))),
@@ -46,7 +50,9 @@ impl<'q> Planner<'q> {
             ExprKind::Reduce(reduce) => self.reduce(reduce),
             ExprKind::Pattern(pattern) => self.pattern_predicate(pattern),
             ExprKind::ShortestPath(pattern) => self.shortest_path_expression(pattern),
-            ExprKind::PatternComprehension(it) => self.pattern_comprehension(it),
+            ExprKind::PatternComprehension(it) => {
+                self.pattern_comprehension(it, ast::SubqueryKind::Collect)
+            }
             ExprKind::Subquery(kind, query) => self.subquery_expression(*kind, query),
         }
     }
@@ -62,7 +68,7 @@ impl<'q> Planner<'q> {
         }
     }
 
-    fn substitute(&self, expr: &'q ast::Expr) -> Option<Slot> {
+    pub(super) fn substitute(&self, expr: &'q ast::Expr) -> Option<Slot> {
         if let Some(pinned) = self.pinned.iter().find(|it| std::ptr::eq(it.0, expr)) {
             return Some(pinned.1);
         }

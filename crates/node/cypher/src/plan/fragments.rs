@@ -16,6 +16,8 @@ use crate::store::Direction;
 
 /// Further operators of a statement run on its own node.
 const FRAGMENTS_MAX: usize = 64;
+/// Each operator of a fragment holds a batch and a frame of the stack. Further ones begin another fragment.
+const STEPS_MAX: usize = 64;
 /// Rows go to all partitions, to meet their incoming relationships there, if at most so many are expected.
 const BROADCAST_ROWS_MAX: planted::Limit<f64> = planted::limit(10_000.0, 30.0);
 
@@ -142,7 +144,8 @@ impl<'p> Finder<'p> {
         let mut at = 0;
         while at < plan.len() && self.found.len() < FRAGMENTS_MAX {
             let steps = at + usize::from(matches!(plan[at].op, Op::Scan(_)));
-            let mut end = steps + plan[steps..].iter().take_while(|it| is_step(it)).count();
+            let later = plan[steps..].iter().take(STEPS_MAX);
+            let mut end = steps + later.take_while(|it| is_step(it)).count();
             // A prefetch stays with the operator that it serves.
             if !plan.get(end).is_some_and(is_shared) {
                 end -= plan[at..end]
@@ -207,28 +210,40 @@ impl<'p> Finder<'p> {
             }
             steps += 1;
         }
-        let first = (steps..run.end).find_map(|at| Some((at, self.subject(&plan[at..=at])?)));
+        let first = (steps..run.end).find_map(|at| Some((at, self.subject(plan, at)?)));
         let first = first.filter(|_| repeats == Repeats::No);
         let at = first.map_or(run.end, |it| it.0);
-        self.pass(&plan[run.start..at]);
+        for before in run.start..at {
+            self.search_nested(plan, before, repeats);
+            self.pass(&plan[before..=before]);
+        }
         if let Some((_, node)) = first {
             self.add(plan, at..run.end, Seeds::Node(node), repeats);
             self.pass(&plan[at..run.end]);
         }
     }
 
-    /// The slot of the earlier nodes whose data one operator reads first.
-    fn subject(&self, operator: &'p [Operator]) -> Option<Slot> {
-        if let Op::Prefetch(prefetch) = &operator[0].op {
-            return Some(prefetch.node);
+    /// The slot of the earlier nodes whose data one operator reads first. Its rows run where those nodes are.
+    fn subject(&self, plan: &'p [Operator], at: usize) -> Option<Slot> {
+        let operator = &plan[at..=at];
+        match &plan[at].op {
+            Op::Prefetch(prefetch) => return Some(prefetch.node),
+            // Their own fragments can start in all partitions.
+            Op::Apply(_) | Op::Union(_) | Op::NeighborJoin(_) if runs_once(plan, at) => {
+                return None;
+            }
+            _ => {}
         }
-        let (mut subject, mut written) = (None, Vec::new());
+        let (mut subject, uses) = (None, Uses::of(operator));
+        let is_earlier = |slot: &Slot| uses.writes.binary_search(slot).is_err();
         walk(operator, &mut |it| match it {
-            Use::Write(slot) => written.push(slot),
+            Use::Read(slot) if uses.expands && is_earlier(&slot) => {
+                subject = subject.or(Some(slot))
+            }
             Use::Expr(Expr::Property(target, _) | Expr::MapProjection(target, _))
                 if let Expr::Slot(slot) = **target
                     && self.holds_nodes[slot]
-                    && !written.contains(&slot) =>
+                    && is_earlier(&slot) =>
             {
                 subject.get_or_insert(slot);
             }
@@ -355,9 +370,11 @@ fn is_streaming(op: &Op) -> bool {
             | Op::Repeat(_)
             | Op::Ends(_)
             | Op::Path(_)
+            | Op::Select(_)
             | Op::Optional(..)
             | Op::Apply(_)
-    )
+            | Op::Union(_)
+    ) || matches!(op, Op::NeighborJoin(it) if it.hop.is_none())
 }
 
 fn is_step(operator: &Operator) -> bool {
@@ -383,7 +400,7 @@ fn is_portable(operator: &Operator) -> bool {
             is_portable &= plan.iter().all(|it| {
                 is_streaming(&it.op)
                     || is_blocking(&it.op)
-                    || matches!(it.op, Op::Distinct(_) | Op::Slice(_) | Op::Union(_))
+                    || matches!(it.op, Op::Distinct(_) | Op::Slice(_))
             });
         }
         _ => {}

@@ -1,12 +1,12 @@
 //! What each prefetch of a fragment should get from other partitions: only the labels, keys and lists that are read.
 //!
-//! No answer depends on a hint. What it misses is fetched when it is read, in more rounds.
+//! No answer depends on a hint. What it misses is found by a dry run, or fetched when it is read.
 
 use rustc_hash::FxHashMap;
 
 use super::expression::{Expr, Labels, MapSelector, Name, Slot, Subquery, SubqueryResult};
 use super::fragments::Fragment;
-use super::operator::{Branch, Hop, Op, Operator, Target, VariableExpand};
+use super::operator::{Branch, Hop, Op, Operator, Target};
 use super::rules::demanded_labels;
 use super::walk::{Use, walk};
 use crate::store::Token;
@@ -16,19 +16,10 @@ use crate::store::pushdown::{Reach, WantedHop, Wants};
 const DEPTH_MAX: usize = 4;
 /// The hops that it follows from one slot.
 const HOPS_MAX: usize = 4;
-/// The lists of a path of at most so many steps are fetched level by level.
-const LENGTH_MAX: u64 = 8;
 
 pub(crate) struct Hint {
     pub wants: Vec<(Slot, Wants)>,
     pub reach: Reach,
-}
-
-/// How the operators after a prefetch take their rows.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Pace {
-    Batches,
-    Rows,
 }
 
 #[derive(Default)]
@@ -37,12 +28,11 @@ pub(crate) struct Hints<'p> {
     keys: Vec<(Slot, Token)>,
     /// For a slot that copies another: that slot.
     copies: FxHashMap<Slot, Slot>,
-    /// Each with how often it is followed in a row.
-    hops: Vec<(&'p Hop, usize)>,
+    hops: Vec<&'p Hop>,
     /// The slots of the relationships that a subquery only counts.
     counted: Vec<Slot>,
-    /// By the number of each prefetch: the next operator of its plan that is no prefetch.
-    followers: FxHashMap<usize, &'p Op>,
+    /// The number of the prefetch that serves the branches.
+    last_prefetch: Option<usize>,
     branches: &'p [Branch],
 }
 
@@ -59,20 +49,18 @@ impl<'p> Hints<'p> {
         }
         if let Some(Op::Count(count)) = fragment.shared_consumer().map(|it| &it.op) {
             hints.branches = &count.branches;
+            let last = fragment.steps().last();
+            hints.last_prefetch = last.filter(|it| it.is_prefetch()).map(|it| it.number);
         }
         hints
     }
 
     fn note_plan(&mut self, plan: &'p [Operator]) {
-        for (at, operator) in plan.iter().enumerate() {
+        for operator in plan {
             match &operator.op {
-                Op::Prefetch(_) => {
-                    let next = plan[at..].iter().find(|it| !it.is_prefetch());
-                    (self.followers).extend(next.map(|it| (operator.number, &it.op)));
-                }
-                Op::Expand(hop, _) => self.hops.push((hop, 1)),
-                Op::Shortest(it) => self.hops.push((&it.hop, 1)),
-                Op::VariableExpand(it) => self.hops.push((&it.hop, fetched_length(it))),
+                Op::Expand(hop, _) => self.hops.push(hop),
+                Op::Shortest(it) => self.hops.push(&it.hop),
+                Op::VariableExpand(it) => self.hops.push(&it.hop),
                 Op::Project(items) => {
                     for (slot, expr) in items {
                         if let Expr::Slot(source) = expr {
@@ -131,41 +119,34 @@ impl<'p> Hints<'p> {
     }
 
     /// For a prefetch of the fragment.
-    pub fn hint(&self, operator: &Operator, pace: Pace) -> Option<Hint> {
+    pub fn hint(&self, operator: &Operator) -> Option<Hint> {
         let Op::Prefetch(prefetch) = &operator.op else {
             return None;
         };
-        let (slot, mut wants) = (prefetch.node, self.wants(prefetch.node, pace, 0));
+        let (slot, mut wants) = (prefetch.node, self.wants(prefetch.node, 0));
         let Some((direction, types)) = &prefetch.relationships else {
             let (wants, reach) = (vec![(slot, wants)], Reach::Nodes);
             return Some(Hint { wants, reach });
         };
-        let reach = match self.followers.get(&operator.number) {
-            Some(Op::Expand(..) | Op::VariableExpand(_) | Op::Shortest(_)) => Reach::Hop,
-            Some(Op::Optional(..)) if pace == Pace::Batches => Reach::Hop,
-            None if !self.branches.is_empty() => {
-                let wants = (self.branches.iter()).map(|it| (it.from, only(branch_hop(it))));
-                let (wants, reach) = (wants.collect(), Reach::All);
-                return Some(Hint { wants, reach });
-            }
-            _ => Reach::All,
-        };
+        if self.last_prefetch == Some(operator.number) && !self.branches.is_empty() {
+            let all = (self.branches.iter()).flat_map(|it| it.unless.iter().chain([it]));
+            let wants = all.map(|it| (it.from, only(branch_hop(it))));
+            let (wants, reach) = (wants.collect(), Reach::All);
+            return Some(Hint { wants, reach });
+        }
         (wants.hops).retain(|it| it.direction == *direction && it.types == *types);
         (wants.labels, wants.keys) = Default::default();
-        let wants = vec![(slot, wants)];
+        let (wants, reach) = (vec![(slot, wants)], Reach::Hop);
         Some(Hint { wants, reach })
     }
 
     /// What is read of the nodes in a slot, and from them on.
-    pub fn wants(&self, slot: Slot, pace: Pace, depth: usize) -> Wants {
+    pub fn wants(&self, slot: Slot, depth: usize) -> Wants {
         let from_it = |from: Slot| self.source(from) == self.source(slot) && depth < DEPTH_MAX;
         // A batch asks for the pairs instead of the lists.
-        let needs_list = |it: &Hop| pace == Pace::Rows || matches!(it.to, Target::Bind(_));
-        let hops = (self.hops.iter()).filter(|it| from_it(it.0.from) && needs_list(it.0));
-        let hops = hops.map(|(hop, length)| WantedHop {
-            length: *length,
-            ..self.hop(hop, pace, depth)
-        });
+        let hops =
+            (self.hops.iter()).filter(|it| from_it(it.from) && matches!(it.to, Target::Bind(_)));
+        let hops = hops.map(|it| self.hop(it, depth));
         let branches = self.branches.iter().filter(|it| from_it(it.from));
         Wants {
             labels: self.tokens_of(slot, &self.labels),
@@ -177,15 +158,14 @@ impl<'p> Hints<'p> {
         }
     }
 
-    pub fn hop(&self, hop: &Hop, pace: Pace, depth: usize) -> WantedHop {
+    pub fn hop(&self, hop: &Hop, depth: usize) -> WantedHop {
         WantedHop {
             direction: hop.direction,
             types: hop.types.clone(),
             keys: self.tokens_of(hop.slot, &self.keys),
-            is_counted: pace == Pace::Batches && self.counted.contains(&hop.slot),
-            length: 1,
+            is_counted: self.counted.contains(&hop.slot),
             far: match hop.to {
-                Target::Bind(slot) => self.wants(slot, pace, depth + 1),
+                Target::Bind(slot) => self.wants(slot, depth + 1),
                 Target::Check(_) => Wants::default(),
             },
         }
@@ -204,21 +184,13 @@ fn branch_hop(branch: &Branch) -> WantedHop {
         direction: branch.direction,
         types: branch.types.clone(),
         keys: Vec::new(),
-        is_counted: branch.branches.is_empty(),
-        length: 1,
+        is_counted: branch.branches.is_empty() && !branch.is_listed,
         far: Wants {
             labels: branch.labels.clone(),
             keys: Vec::new(),
             hops: branch.branches.iter().map(branch_hop).collect(),
         },
     }
-}
-
-/// A condition on the steps may leave out most of the lists.
-fn fetched_length(expand: &VariableExpand) -> usize {
-    let is_plain = expand.filter.on_relationship.is_empty() && expand.filter.on_node.is_empty();
-    let length = expand.bounds.max.filter(|it| is_plain && *it <= LENGTH_MAX);
-    length.unwrap_or(1) as usize
 }
 
 /// The slot of a subquery's only relationship, if its degrees answer it.

@@ -3,7 +3,7 @@
 use super::Planner;
 use super::expression::{Expr, Name, Slot};
 use super::fragments::written_slots;
-use super::operator::{Creation, LookAhead, LookupKey, Op, Operator, Properties, Relation};
+use super::operator::{Creation, LookAhead, LookupKey, Op, Operator, Properties, Relation, Seek};
 use super::walk::{Use, walk_expr};
 use crate::store::{ID_FIELD, Store, Token};
 
@@ -16,6 +16,8 @@ pub(crate) struct RowLookup {
     pub labels: Vec<Token>,
     /// The keys that must equal a value of the row.
     pub keys: Vec<(Token, Expr)>,
+    /// The bounds of the only key that it tests, if one is a value of the row.
+    pub range: Vec<Seek>,
     /// The ends of the relationships that it may create, each as a node or an id. Their names must be free.
     pub pairs: Vec<[Expr; 2]>,
 }
@@ -30,7 +32,16 @@ impl RowLookup {
                 });
                 let seeks = scan.seeks.iter();
                 let equalities = seeks.filter(|it| it.relation == Relation::Equals);
+                let is_bound =
+                    |it: &Seek| !it.relation.is_equality() && it.key == scan.seeks[0].key;
+                let is_range = scan.seeks.iter().all(is_bound)
+                    && scan.seeks.iter().any(|it| !it.value.is_constant());
                 Self {
+                    range: if is_range {
+                        scan.seeks.clone()
+                    } else {
+                        Vec::new()
+                    },
                     labels: labels.collect::<Option<_>>()?,
                     keys: equalities.map(|it| (it.key, it.value.clone())).collect(),
                     pairs: Vec::new(),
@@ -49,9 +60,9 @@ impl RowLookup {
                 let id = store.token(ID_FIELD).ok()?;
                 let ids = creations.iter().filter_map(|it| given_id(it, id));
                 Self {
-                    labels: Vec::new(),
                     keys: ids.map(|it| (id, it.clone())).collect(),
                     pairs: created_pairs(creations, id),
+                    ..Self::default()
                 }
             }
             Op::Merge(merge) => Self {
@@ -65,7 +76,7 @@ impl RowLookup {
     }
 
     fn unless_empty(self) -> Option<Self> {
-        (!self.keys.is_empty() || !self.pairs.is_empty()).then_some(self)
+        (!self.keys.is_empty() || !self.range.is_empty() || !self.pairs.is_empty()).then_some(self)
     }
 
     /// What can be evaluated before a plan that fills these ascending slots. A loop is left out too, because the plan
@@ -87,6 +98,9 @@ impl RowLookup {
         };
         self.keys.retain(|it| is_known(&it.1));
         self.pairs.retain(|it| it.iter().all(is_known));
+        if !self.range.iter().all(|it| is_known(&it.value)) {
+            self.range.clear();
+        }
         self.unless_empty()
     }
 
@@ -191,7 +205,8 @@ impl Planner<'_> {
         if lookups.is_empty() {
             return;
         }
-        let keys = Vec::from_iter(lookups.iter().flat_map(|it| &it.keys).map(|it| it.0));
+        let mut keys = Vec::from_iter(lookups.iter().flat_map(|it| &it.keys).map(|it| it.0));
+        keys.extend(lookups.iter().filter_map(|it| Some(it.range.first()?.key)));
         let has_pairs = lookups.iter().any(|it| !it.pairs.is_empty());
         let (saved, subqueries) = (self.held_slots(), std::mem::take(&mut self.subqueries));
         self.append(Op::LookAhead(LookAhead { lookups, saved }), |planner| {

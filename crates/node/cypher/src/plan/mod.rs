@@ -18,7 +18,7 @@ mod projection;
 pub(crate) mod rules;
 mod subqueries;
 mod updates;
-mod walk;
+pub(crate) mod walk;
 
 use std::sync::Arc;
 
@@ -357,6 +357,7 @@ impl<'q> Planner<'q> {
     fn push(&mut self, op: Op, details: impl FnOnce(&Self) -> String) {
         if self.sources.graph.wants_prefetch() {
             self.prefetch_for_nested_plans(&op);
+            self.prefetch_for_operands(&op);
             self.look_ahead_for(&op);
         }
         self.append(op, details);
@@ -380,6 +381,42 @@ impl<'q> Planner<'q> {
             }
         }
         self.subqueries = subqueries;
+    }
+
+    /// A sort or an aggregation that reads properties runs where the nodes are, also if no pattern has just found them.
+    fn prefetch_for_operands(&mut self, op: &Op) {
+        let mut earlier = self.frame.plan.iter().rev().map(|it| &it.op);
+        let source = earlier.find(|it| !matches!(it, Op::Filter(_) | Op::Project(_)));
+        if source.is_none_or(|it| {
+            it.is_pattern_step() || matches!(it, Op::Optional(..) | Op::LoadCsv(_))
+        }) || matches!(op, Op::Count(it) if !it.branches.is_empty())
+        {
+            return;
+        }
+        let (mut node, saved) = (None, self.held_slots());
+        for operand in op.operands() {
+            walk::walk_expr(operand, &mut |it| {
+                if let walk::Use::Expr(Expr::Property(target, _)) = it
+                    && let Expr::Slot(slot) = **target
+                    && self.slots[slot].types.contains(Types::NODE)
+                    && saved.contains(&slot)
+                {
+                    node = node.or(Some(slot));
+                }
+            });
+        }
+        if let Some(node) = node {
+            let (relationships, other) = (None, None);
+            let prefetch = Prefetch {
+                node,
+                relationships,
+                other,
+                saved,
+            };
+            let subqueries = std::mem::take(&mut self.subqueries);
+            self.append(Op::Prefetch(prefetch), |it| it.slot_name(node));
+            self.subqueries = subqueries;
+        }
     }
 
     /// The slots that an operator must save which holds rows back at this point.

@@ -89,6 +89,27 @@ impl Op {
             _ => None,
         }
     }
+
+    /// Whether a pattern without a scan may consist of such operators alone.
+    pub fn is_pattern_step(&self) -> bool {
+        matches!(
+            self,
+            Self::Expand(..) | Self::VariableExpand(_) | Self::Filter(_) | Self::Prefetch(_)
+        )
+    }
+
+    /// What a sort or an aggregation evaluates for each incoming row.
+    pub fn operands(&self) -> Vec<&Expr> {
+        match self {
+            Self::Sort(sort) => sort.keys.iter().map(|it| &it.0).collect(),
+            Self::Count(count) => count.keys.iter().map(|it| &it.1).collect(),
+            Self::Aggregate(it) => {
+                let arguments = it.calls.iter().flat_map(|it| &it.arguments);
+                it.keys.iter().map(|it| &it.1).chain(arguments).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
 }
 
 /// Yields the candidates of a selection. A filter after it checks them.
@@ -103,6 +124,7 @@ pub(crate) struct Scan {
     pub key: Option<Box<[Expr; 2]>>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Seek {
     pub key: Token,
     pub relation: Relation,
@@ -353,14 +375,15 @@ pub(crate) struct HashJoin {
     pub probe_keys: Vec<Expr>,
 }
 
-/// Runs `build` once for each value of `inputs`, and joins each row with those of its rows that `hop` reaches.
+/// Runs `build` once for each value of `inputs`, and joins each row with those of its rows that `from` leads to.
 pub(crate) struct NeighborJoin {
     pub build: Plan,
     pub inputs: Vec<Slot>,
     pub saved: Vec<Slot>,
-    /// The one of `saved` at which `hop` ends.
+    pub from: Slot,
+    /// Holds the node at which `hop` ends. Without a hop, `build` has followed it backwards, and this must equal `from`.
     pub key: Slot,
-    pub hop: Hop,
+    pub hop: Option<Hop>,
 }
 
 /// Gathers rows, and tells the store what will be read for them.
@@ -410,10 +433,23 @@ pub(crate) struct Branch {
     /// Those of the node that it reaches.
     pub labels: Vec<Token>,
     pub is_optional: bool,
-    /// As in [`Hop`]. A branch that has any starts at a node of the row, and has no branches.
+    /// As in [`Hop`].
     pub distinct_from: Vec<Slot>,
+    /// Slots with nodes that it must not reach.
+    pub other_than: Vec<Slot>,
+    /// Nor may it reach a node that one of these does.
+    pub unless: Vec<Branch>,
+    /// Whether a degree tells too little, because the row rules out some of its matches or those of another branch.
+    pub is_listed: bool,
     /// Those that start at the node that it reaches.
     pub branches: Vec<Branch>,
+}
+
+impl Branch {
+    /// Whether the row rules out some of its matches. It then starts at a node of the row.
+    pub fn reads_row(&self) -> bool {
+        self.is_listed || !self.distinct_from.is_empty()
+    }
 }
 
 pub(crate) struct Window {

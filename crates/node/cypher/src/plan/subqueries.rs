@@ -237,13 +237,20 @@ impl<'q> Planner<'q> {
     pub(super) fn pattern_comprehension(
         &mut self,
         comprehension: &'q ast::PatternComprehension,
+        kind: SubqueryKind,
     ) -> Result<Expr> {
         self.expression_plan(|it| {
-            let mut pattern = Pattern::new(it, false);
+            let mut pattern = Pattern::new(it, kind == SubqueryKind::Exists);
             let paths = std::slice::from_ref(&comprehension.pattern);
             it.add_match(&mut pattern, paths, comprehension.predicate.as_ref())?;
             it.plan_pattern(pattern, &[])?;
-            (it.expression(&comprehension.projection)).map(SubqueryResult::Collect)
+            Ok(match kind {
+                SubqueryKind::Exists => SubqueryResult::Exists,
+                SubqueryKind::Count => SubqueryResult::Count,
+                SubqueryKind::Collect => {
+                    SubqueryResult::Collect(it.expression(&comprehension.projection)?)
+                }
+            })
         })
     }
 

@@ -93,7 +93,8 @@ impl<'p> Walker<'_, 'p> {
             }
             Op::NeighborJoin(join) => {
                 self.plan(&join.build);
-                self.hop(&join.hop);
+                self.read(&[join.from, join.key]);
+                join.hop.iter().for_each(|it| self.hop(it));
             }
             Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_) => {}
             Op::Filter(conditions) => self.exprs(conditions),
@@ -184,6 +185,8 @@ impl<'p> Walker<'_, 'p> {
     fn branch(&mut self, branch: &Branch) {
         self.read(&[branch.from]);
         self.read(&branch.distinct_from);
+        self.read(&branch.other_than);
+        branch.unless.iter().for_each(|it| self.branch(it));
     }
 
     fn path(&mut self, parts: &PathParts) {

@@ -300,6 +300,11 @@ pub trait Store {
         Ok(())
     }
 
+    /// [`Store::nodes`] is about to be called for each of these selections, which have one range each.
+    fn prefetch_ranges(&self, _selections: &[Selection]) -> Result<()> {
+        Ok(())
+    }
+
     /// [`Store::relationships`] is about to be called for these nodes.
     fn prefetch_relationships(
         &self,

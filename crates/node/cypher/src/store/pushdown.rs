@@ -39,6 +39,12 @@ pub struct Job<'j> {
     pub records_wanted: Option<usize>,
 }
 
+/// Whether an input of a [`Job`] is the very list or map of the row before. It then travels once, and stays one value, so
+/// that the part hashes it once.
+pub fn is_repeat(last: &Value, value: &Value) -> bool {
+    matches!(value, Value::List(_) | Value::Map(_)) && crate::execute::is_same(last, value)
+}
+
 #[derive(Clone, Copy)]
 pub struct Task {
     /// A part whose plan has another fingerprint refuses the task.
@@ -123,6 +129,18 @@ pub trait Part {
 
     /// The same for the relationships between each of the first nodes and the one at its position among the second.
     fn fetch_between(&self, nodes: [&[u32]; 2], hop: &WantedHop) -> Result<()>;
+
+    /// From now until [`Self::fetch_guessed`], a read that needs another part gets a guess instead.
+    fn start_guessing(&self);
+
+    /// Gets all that was guessed in one round, unless it is very much.
+    fn fetch_guessed(&self) -> Result<()>;
+
+    /// How many reads have needed another part so far, guessed or not.
+    fn misses(&self) -> usize;
+
+    /// How many different things the next [`Self::fetch_guessed`] would get.
+    fn guesses(&self) -> usize;
 }
 
 /// What a fragment reads of the nodes in one slot.
@@ -141,8 +159,6 @@ pub struct WantedHop {
     pub keys: Vec<Token>,
     /// Whether it only counts the relationships that lead to nodes with the labels of `far`.
     pub is_counted: bool,
-    /// How many times it is followed in a row.
-    pub length: usize,
     pub far: Wants,
 }
 
@@ -162,6 +178,6 @@ pub enum Reach {
     Nodes,
     /// The hops too, and whether their far ends exist.
     Hop,
-    /// All, because the operators that read it see one row at a time.
+    /// All, because a count follows its branches without a prefetch between them.
     All,
 }

@@ -1,15 +1,17 @@
 //! The lookups of a batch of rows, fetched together before the first is made.
 
 use engram_api::memories::cypher_values::plain_scalar;
+use engram_core::keys::encode;
 use engram_core::partition::GraphQuestion;
 use engram_core::transaction::{Lookup, ValueTest};
 use engram_core::types::{MemoryHash, MemoryId, Value as Stored};
 use engram_cypher::store::{Selection, Test, Token};
 use engram_cypher::{NodeId, Result, Store as _, Value};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::EngineStore;
 use super::caches::{ENTRY_BYTES, ID_TOKEN, is_node_field};
+use super::lookups::FIRST_PAGE_NODES;
 
 /// If a batch finds more nodes for each value, its rows are looked up one by one, and each then has a batch of its own.
 const NODES_PER_VALUE_MAX: usize = 16;
@@ -22,6 +24,8 @@ pub struct LookedUp {
     by_value: FxHashMap<(Vec<Token>, Token), FxHashMap<Value, Vec<NodeId>>>,
     /// The ids that no stored property `_id` has, each with its node.
     pub by_id: FxHashMap<MemoryHash, Option<NodeId>>,
+    /// The nodes of short ranges with their parts, in the order of their ids. By the encoded lookup.
+    by_range: FxHashMap<Vec<u8>, Vec<(MemoryHash, usize)>>,
 }
 
 impl EngineStore {
@@ -107,6 +111,43 @@ impl EngineStore {
             known.or_default().extend(by_value);
         }
         self.account()
+    }
+
+    /// Finds the nodes of those ranges that are short, in one round. This is no read yet.
+    pub(super) fn look_up_ranges_ahead(&self, selections: &[Selection]) -> Result<()> {
+        let (mut lookups, mut wanted) = (Vec::new(), FxHashSet::default());
+        for selection in selections {
+            let lookup = self.lookup(selection)?;
+            if matches!(lookup.property, Some((_, ValueTest::Between(..))))
+                && wanted.insert(encode(&lookup))
+            {
+                lookups.push(lookup);
+            }
+        }
+        if lookups.len() < 2 {
+            return Ok(());
+        }
+        let found = self.few_matches_in_parts(&lookups, FIRST_PAGE_NODES.get())?;
+        {
+            let mut caches = self.caches.borrow_mut();
+            for (lookup, nodes) in lookups
+                .iter()
+                .zip(found)
+                .filter_map(|it| Some((it.0, it.1?)))
+            {
+                let name = encode(lookup);
+                caches.bytes += ENTRY_BYTES + name.len() + size_of_val(&*nodes);
+                caches.looked_up.by_range.insert(name, nodes);
+            }
+        }
+        self.account()
+    }
+
+    /// All nodes of a lookup, if it is a range that was looked up ahead.
+    pub(super) fn range_found_ahead(&self, lookup: &Lookup) -> Option<Vec<(MemoryHash, usize)>> {
+        let caches = self.caches.borrow();
+        let known = Some(&caches.looked_up.by_range).filter(|it| !it.is_empty())?;
+        known.get(&encode(lookup)).cloned()
     }
 
     fn look_up_ids_ahead<'v>(&self, ids: impl Iterator<Item = &'v Value>) -> Result<()> {

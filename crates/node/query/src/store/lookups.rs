@@ -316,6 +316,12 @@ impl EngineStore {
         let scanned = scanned.filter(|it| after.is_some() || it.0.len() >= FIRST_PAGE_NODES.get());
         let (nodes, last) = match (scanned, &lookup.property) {
             (Some(page), _) => page,
+            (None, _)
+                if after.is_none()
+                    && let Some(found) = self.range_found_ahead(lookup) =>
+            {
+                (self.handles_of(found, labels), None)
+            }
             (None, property) => {
                 // The index finds all nodes for each page, and positions take no room in tables.
                 let is_whole = self.direct.is_some() && property.is_some();

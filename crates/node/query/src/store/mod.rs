@@ -536,6 +536,10 @@ impl Store for EngineStore {
         self.look_up_ahead(labels, keys)
     }
 
+    fn prefetch_ranges(&self, selections: &[Selection]) -> Result<()> {
+        self.look_up_ranges_ahead(selections)
+    }
+
     fn prefetch_relationships(
         &self,
         nodes: &[NodeId],

@@ -19,7 +19,10 @@ use crate::syntax::ast::{ArithmeticOp, ComparisonOp, LogicalOp, PredicateOp, Una
 use crate::temporal::cell_component;
 use crate::transaction::{Entity, widen};
 use crate::value::cell::{order_alike, plain};
-use crate::value::{NodeId, Value};
+use crate::value::{NodeId, Value, operators};
+
+/// The longest list that each row of a batch searches from its start.
+const SEARCHED_LENGTH_MAX: usize = 256;
 
 /// The result of a predicate for each row. None is null.
 type Truths = Vec<Option<bool>>;
@@ -141,6 +144,16 @@ impl<'a: 'v, 'v> Executor<'a> {
             Expr::Property(target, key) => {
                 self.property_of(&self.invariant(target, batch)?, key).ok()
             }
+            Expr::Function(function, arguments) => {
+                let values = arguments.iter().map(|it| self.invariant(it, batch));
+                let values = values.collect::<Option<Vec<_>>>()?;
+                match (function.kind, &values[..]) {
+                    (Kind::Graph(which), [it]) => {
+                        self.graph_function(which, Entity::of(it)?).ok()?
+                    }
+                    _ => (function.is_constant()).then(|| self.apply(function, &values).ok())?,
+                }
+            }
             _ => None,
         }
     }
@@ -176,6 +189,13 @@ impl<'a: 'v, 'v> Executor<'a> {
             .iter()
             .map(|it| self.cells(it, batch));
         let (columns, mut values) = (columns.collect::<Option<Vec<_>>>()?, Vec::new());
+        if let ("toInteger", [cells]) = (function.name, &columns[..])
+            && cells
+                .iter()
+                .all(|it| matches!(it, Cell::Integer(_) | Cell::Null))
+        {
+            return Some(cells.to_vec());
+        }
         let cells = (0..batch.len).map(|at| {
             values.clear();
             values.extend(columns.iter().map(|it| plain(&it[at])));
@@ -236,6 +256,20 @@ impl<'a: 'v, 'v> Executor<'a> {
             _ => members.contains(&plain(cell)).then_some(true).or(absent),
         });
         Some(truths.collect())
+    }
+
+    /// For each row, whether its own list has its item. The evaluator takes a long one, which it may hash.
+    fn row_memberships(&self, wanted: &[Cell<'_>], lists: &Column<'v>) -> Option<Truths> {
+        let Column::Values(values, rows) = lists else {
+            return None;
+        };
+        let truths = wanted.iter().zip(rows).map(|(item, row)| {
+            let list = values.get(*row as usize)?;
+            let length = Some(list.as_list()?.len()).filter(|it| *it <= SEARCHED_LENGTH_MAX)?;
+            self.budget.note_work(length / 8);
+            operators::is_in(&plain(item), list).ok()
+        });
+        truths.collect()
     }
 
     /// For each stored list, whether it has the item of its row.
@@ -429,6 +463,9 @@ impl<'a: 'v, 'v> Executor<'a> {
                 let items = self.cells_with(item, batch, texts)?;
                 match self.invariant(list, batch) {
                     Some(list) => self.memberships(&items, &list, *set)?,
+                    None if let Expr::Slot(slot) = **list => {
+                        self.row_memberships(&items, batch.column(slot)?)?
+                    }
                     None => self.list_memberships(&items, &self.stored_cells(list, batch)?)?,
                 }
             }

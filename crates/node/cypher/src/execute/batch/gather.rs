@@ -3,7 +3,7 @@
 use super::{BATCH_ROWS, Batch, BatchSink, Column, Pipeline, VALUE_BYTES_MAX};
 use crate::error::Result;
 use crate::execute::table::is_same;
-use crate::execute::{Executor, Flow, Input, proceed};
+use crate::execute::{Executor, Flow, Input, Sink, proceed};
 use crate::plan::expression::Slot;
 use crate::plan::operator::{Op, Operator};
 use crate::value::Value;
@@ -136,7 +136,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         for at in 0..batch.len {
             batch.load(at, &mut self.row);
             let mut is_sinking = false;
-            let outcome = self.operate_on_row(op, &mut |it| {
+            let outcome = self.operate_on_current_row(op, &mut |it| {
                 yielded.push(at, slots.iter().map(|slot| &it.row[*slot]));
                 if yielded.rows.len() < *size && yielded.bytes <= VALUE_BYTES_MAX {
                     return Ok(Flow::Continue);
@@ -151,6 +151,18 @@ impl<'a: 'v, 'v> Executor<'a> {
             proceed!(outcome);
         }
         flush(self, &mut yielded)
+    }
+
+    fn operate_on_current_row(&mut self, op: &Op, sink: Sink<'_, 'a>) -> Result<Flow> {
+        let Op::Expand(hop, seek) = op else {
+            return self.operate_on_row(op, sink);
+        };
+        let current = Input {
+            operators: &[],
+            source: None,
+            consumer: None,
+        };
+        self.expand(hop, seek.as_deref(), current, sink)
     }
 }
 

@@ -5,6 +5,7 @@
 //!
 //! What must hold: the rows, their order and the first error are those of running row by row, as `PROFILE` does.
 
+mod dry_run;
 mod expressions;
 mod gather;
 mod matches;
@@ -307,7 +308,8 @@ impl<'a: 'v, 'v> Executor<'a> {
             // `PROFILE` counts the rows of the projection.
             Some((last, before))
                 if let Op::Project(items) = &last.op
-                    && self.row_counts.is_none() =>
+                    && self.row_counts.is_none()
+                    && !self.step_of(last).is_some_and(|it| it.1.is_nested) =>
             {
                 (before, &items[..])
             }

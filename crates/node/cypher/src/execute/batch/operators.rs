@@ -5,6 +5,7 @@ use crate::error::Result;
 use crate::execute::expand::HUB_DEGREE_MIN;
 use crate::execute::{Executor, Flow, proceed};
 use crate::plan::expression::{Expr, Slot};
+use crate::plan::fragments::written_slots;
 use crate::plan::operator::{Hop, Op, Operator, Scan, Target};
 use crate::store::{Expansion, NO_HANDLE, Nodes, Way};
 use crate::transaction::{Entity, GraphColumns, narrow};
@@ -29,8 +30,8 @@ impl<'a: 'v, 'v> Executor<'a> {
             }
             return Ok(Flow::Continue);
         };
-        if let Some(worker) = self.worker {
-            return self.produce_fetched(worker, (before, last), first, sink);
+        if let Some(step) = self.step_of(last) {
+            return self.produce_fetched(step, (before, last), first, sink);
         }
         // An expansion's batches start as small as the first one.
         let mut size = first.len.max(1);
@@ -47,7 +48,36 @@ impl<'a: 'v, 'v> Executor<'a> {
         size: &mut usize,
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
+        if self.row_counts.is_none() {
+            return self.operate_on_batch(operator, batch, size, sink);
+        }
+        self.operate_on_batch(operator, batch, size, &mut |it, batch| {
+            it.count_rows(operator, batch.len);
+            sink(it, batch)
+        })
+    }
+
+    pub(super) fn count_rows(&mut self, operator: &Operator, rows: usize) {
+        if let Some(counts) = &mut self.row_counts {
+            counts[operator.number] += rows as u64;
+        }
+    }
+
+    fn operate_on_batch(
+        &mut self,
+        operator: &'v Operator,
+        batch: Batch<'v>,
+        size: &mut usize,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
         match &operator.op {
+            Op::Filter(conditions) => self.filter_batch(conditions, batch, sink),
+            Op::Project(items) => self.project_batch(items, batch, sink),
+            Op::Prefetch(_) => sink(self, batch),
+            // A fragment has steps of every kind. Other pipelines have only those that their batches admit.
+            op if self.worker.is_some() && !batch.admits(op) => {
+                self.by_rows((op, &self.yielded_slots(operator)), &batch, size, sink)
+            }
             op @ Op::VariableExpand(it) => self.variable_batch((op, it), &batch, size, sink),
             op @ Op::Optional(plan, slots)
                 if self.worker.is_none()
@@ -60,11 +90,22 @@ impl<'a: 'v, 'v> Executor<'a> {
                 let seek = seek.as_deref().filter(|_| self.worker.is_none());
                 self.expand_batch((hop, seek), &batch, size, sink)
             }
-            Op::Filter(conditions) => self.filter_batch(conditions, batch, sink),
-            Op::Project(items) => self.project_batch(items, batch, sink),
             Op::Optional(plan, _) => self.optional_batch(plan, &batch, sink),
-            Op::Prefetch(_) => sink(self, batch),
-            _ => unreachable!("a pipeline has no other operator"),
+            _ => unreachable!("a batch admits no other operator"),
+        }
+    }
+
+    /// The slots that an operator fills, without those that only its nested plan reads.
+    fn yielded_slots(&self, operator: &Operator) -> Vec<Slot> {
+        match &operator.op {
+            Op::Optional(_, slots) => slots.clone(),
+            Op::Apply(plan)
+                if let Some(first) = plan.first()
+                    && let Some(reusable) = self.program.reusables.get(&first.number) =>
+            {
+                reusable.outputs.clone()
+            }
+            _ => written_slots(std::slice::from_ref(operator)),
         }
     }
 
@@ -216,11 +257,15 @@ impl<'a: 'v, 'v> Executor<'a> {
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
         let mut rest = items;
-        while let [(slot, expr), others @ ..] = rest
-            && let Some(cells) = self.cells(expr, &batch)
-        {
-            let cells = cells.into_owned();
-            batch.columns.push((*slot, Column::Cells(cells)));
+        while let [(slot, expr), others @ ..] = rest {
+            let column = match expr {
+                Expr::Slot(source) if let Some(column) = batch.column(*source) => column.clone(),
+                _ if let Some(cells) = self.cells(expr, &batch) => {
+                    Column::Cells(cells.into_owned())
+                }
+                _ => break,
+            };
+            batch.columns.push((*slot, column));
             rest = others;
         }
         if rest.is_empty() {

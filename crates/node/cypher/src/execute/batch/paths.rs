@@ -99,10 +99,6 @@ impl<'a: 'v, 'v> Executor<'a> {
             }
             return Ok(Flow::Continue);
         }
-        // A fragment fetches the lists of a level together, which its rows would ask for one by one.
-        if self.worker.is_some() && follows_all && !is_plain {
-            self.paths(hop, (max, false), batch)?;
-        }
         let slots = Vec::from_iter(hop.filled_slots(self.is_read));
         self.by_rows((op, &slots), batch, size, sink)
     }

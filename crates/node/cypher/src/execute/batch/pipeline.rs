@@ -159,15 +159,7 @@ impl Bound {
 #[inline]
 fn first_step(operators: &[Operator]) -> usize {
     let is_step = |it: &&Operator| {
-        matches!(
-            it.op,
-            Op::Expand(..)
-                | Op::VariableExpand(_)
-                | Op::Filter(_)
-                | Op::Project(_)
-                | Op::Optional(..)
-                | Op::Prefetch(_)
-        )
+        it.op.is_pattern_step() || matches!(it.op, Op::Project(_) | Op::Optional(..))
     };
     operators.len()
         - operators
@@ -207,14 +199,9 @@ impl Batch<'_> {
         bound
     }
 
-    /// How many of the first steps can take it. A prefetch stays with the operator that it serves.
-    pub(super) fn admitted(&self, steps: &[Operator]) -> usize {
-        let mut bound = self.bound();
-        let first = steps.iter().take(OPERATORS_MAX);
-        match first.take_while(|it| bound.admit(&it.op, false)).count() {
-            all if all == steps.len() => all,
-            some => (steps[..some].iter().rposition(|it| !it.is_prefetch())).map_or(0, |it| it + 1),
-        }
+    /// Whether the batch form of a step can take it.
+    pub(super) fn admits(&self, step: &Op) -> bool {
+        self.bound().admit(step, false)
     }
 }
 

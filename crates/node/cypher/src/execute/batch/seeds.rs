@@ -2,16 +2,17 @@
 //!
 //! A step that reads other partitions holds its batches back until it has many rows, so that they share one round.
 
+use std::collections::VecDeque;
+
 use engram_types::planted;
 
 use super::{BATCH_ROWS, Batch, BatchSink, Column, Consumer, positions};
 use crate::error::Result;
-use crate::execute::pushdown::Worker;
-use crate::execute::table::{Table, is_same};
-use crate::execute::{Executor, Flow, Input, proceed};
+use crate::execute::pushdown::{Step, Worker};
+use crate::execute::table::is_same;
+use crate::execute::{Executor, Flow, proceed};
 use crate::plan::expression::Slot;
-use crate::plan::fragments::{Seeds, written_slots};
-use crate::plan::hints::Pace;
+use crate::plan::fragments::Seeds;
 use crate::plan::operator::{Hop, Op, Operator, Target};
 use crate::store::pushdown::Reach;
 use crate::store::{Expansion, NO_HANDLE};
@@ -22,8 +23,6 @@ use crate::value::{RelationshipId, Value};
 const HELD_CELLS_MAX: planted::Limit = planted::limit(if cfg!(test) { 64 } else { 512 << 10 }, 64);
 /// What such a cell takes at most, without a value that it owns.
 const CELL_BYTES: usize = 24;
-/// The rows that wait for the steps that run row by row.
-const WAITING_ROWS_MAX: planted::Limit = planted::limit(16 << 10, 16);
 
 impl<'v> Batch<'v> {
     /// The slots that differ between these rows, or hold entities. The current row has the others.
@@ -140,39 +139,22 @@ impl<'a: 'v, 'v> Executor<'a> {
             self.count_rows(operator, batch.len);
         }
         for slot in &fragment.inputs {
-            let wants = worker.hints.wants(*slot, Pace::Batches, 0);
+            let wants = worker.hints.wants(*slot, 0);
             (worker.part).fetch(batch.nodes(*slot).unwrap_or_default(), &wants, Reach::Nodes)?;
         }
         if batch.len == 0 {
             return Ok(());
         }
-        let (head, tail) = steps.split_at(batch.admitted(steps));
-        if tail.is_empty() {
-            return self.feed_steps(head, &batch, consumer).map(drop);
-        }
-        let mut slots = written_slots(&fragment.operators[..yielders + head.len()]);
-        slots.extend(fragment.inputs.iter().chain([&worker.origin]));
-        let mut waiting = Table::new(self.budget, slots.len());
-        let mut flush = |it: &mut Self, waiting: &mut Table<'a>| {
-            let input = Input {
-                operators: tail,
-                source: Some((&*waiting, &slots[..])),
-                consumer: None,
-            };
-            let flow = it.produce(input, &mut |it| {
-                consumer.take_row(it).map(|()| Flow::Continue)
-            });
-            waiting.clear();
-            flow
-        };
-        let _ = self.produce_batches(head, &batch, &mut |it, batch| {
-            let _ = it.each_row(&batch, &mut |it| waiting.save(&it.row, &slots))?;
-            match waiting.len() >= WAITING_ROWS_MAX.get() {
-                true => flush(it, &mut waiting),
-                false => Ok(Flow::Continue),
+        let reduces = fragment.shared_consumer();
+        let flow = match reduces.and_then(|it| Some((it, self.step_of(it)?))) {
+            Some((last, step)) if step.1.is_nested => {
+                self.produce_fetched(step, (steps, last), &batch, &mut |it, batch| {
+                    it.feed_batch(batch, consumer)
+                })
             }
-        })?;
-        flush(self, &mut waiting).map(drop)
+            _ => self.feed_steps(steps, &batch, consumer),
+        };
+        flow.map(drop)
     }
 
     fn seed_batch(
@@ -199,75 +181,83 @@ impl<'a: 'v, 'v> Executor<'a> {
         batch
     }
 
-    fn count_rows(&mut self, operator: &Operator, rows: usize) {
-        if let Some(counts) = &mut self.row_counts {
-            counts[operator.number] += rows as u64;
-        }
+    /// `None` unless the operator holds batches back for a round.
+    pub(super) fn step_of(&self, operator: &Operator) -> Option<(&'a Worker<'a>, &'a Step)> {
+        let worker = self.worker.filter(|_| !self.is_dry)?;
+        Some((worker, worker.steps.get(&operator.number)?))
     }
 
-    /// As [`Self::produce_batches`] for `before` and `last`, in a worker.
+    /// As [`Self::produce_batches`] for `before` and `last`, in a worker. A sort or an aggregation only fetches.
     pub(super) fn produce_fetched(
         &mut self,
-        worker: &Worker<'a>,
+        (worker, step): (&Worker<'a>, &Step),
         (before, last): (&'v [Operator], &'v Operator),
         first: &Batch<'v>,
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
-        let (hint, mut size) = (
-            worker.hint(last, Pace::Batches),
-            first.len.clamp(1, BATCH_ROWS.get()),
-        );
-        let mut step = |it: &mut Self, batch: Batch<'v>| {
-            it.step(last, batch, &mut size, &mut |it, batch| {
-                it.count_rows(last, batch.len);
-                sink(it, batch)
-            })
+        let (part, mut size) = (worker.part, first.len.clamp(1, BATCH_ROWS.get()));
+        let mut run = |it: &mut Self, batch: Batch<'v>| match last.op.operands().is_empty() {
+            true => it.step(last, batch, &mut size, sink),
+            false => sink(it, batch),
         };
-        let waits = |batch: &Batch<'v>| match (&last.op, &hint) {
+        let needs_dry_run = |batch: &Batch<'v>| match &last.op {
+            op @ (Op::Expand(..) | Op::Optional(..)) => !batch.admits(op),
+            _ => step.is_nested,
+        };
+        let waits = |batch: &Batch<'v>| match (&last.op, &step.hint) {
             (Op::Optional(..), _) => true,
-            (Op::Expand(hop, _), _) => matches!(hop.to, Target::Check(_)),
+            (Op::Expand(hop, _), _) if matches!(hop.to, Target::Check(_)) => true,
             (_, Some(hint)) => hint.wants.iter().any(|(slot, wants)| {
-                (worker.part).lacks(batch.nodes(*slot).unwrap_or_default(), wants, hint.reach)
+                part.lacks(batch.nodes(*slot).unwrap_or_default(), wants, hint.reach)
             }),
-            (_, None) => false,
+            (_, None) => needs_dry_run(batch),
         };
-        let (mut held, mut cells, mut bytes) = (Vec::<Batch<'v>>::new(), 0, self.budget.reserve());
-        let fetch = |held: &[Batch<'v>]| match (&last.op, &hint) {
-            (Op::Expand(hop, _), _) => fetch_pairs(worker, hop, held),
-            (_, Some(hint)) => hint.wants.iter().try_for_each(|(slot, wants)| {
-                (worker.part).fetch(&nodes_in(held, *slot), wants, hint.reach)
-            }),
-            (_, None) => Ok(()),
+        let mut release = |it: &mut Self, held: &mut VecDeque<Batch<'v>>, have_waited: bool| {
+            let batches = &*held.make_contiguous();
+            match (&last.op, &step.hint) {
+                _ if !have_waited || batches.is_empty() => {}
+                (Op::Expand(hop, _), _) => fetch_pairs(worker, hop, batches)?,
+                (_, Some(hint)) => {
+                    for (slot, wants) in &hint.wants {
+                        part.fetch(&nodes_in(batches, *slot), wants, hint.reach)?;
+                    }
+                }
+                (_, None) => {}
+            }
+            // A dry run may end early, and then a miss shows that another is due.
+            let mut misses = None;
+            while let Some(batch) = held.pop_front() {
+                if misses != Some(part.misses()) && needs_dry_run(&batch) {
+                    let batches = std::iter::once(&batch).chain(&*held);
+                    it.fetch_by_dry_runs(worker, last, batches.collect())?;
+                    misses = Some(part.misses());
+                }
+                proceed!(run(it, batch));
+            }
+            Ok(Flow::Continue)
         };
+        let (mut held, mut cells, mut bytes) = (VecDeque::new(), 0, self.budget.reserve());
         proceed!(self.produce_batches(before, first, &mut |it, batch| {
             if held.is_empty() && !waits(&batch) {
-                return step(it, batch);
+                held.push_back(batch);
+                return release(it, &mut held, false);
             }
             let more = batch.bytes();
             bytes.grow(more)?;
             cells += more / size_of::<u32>();
             // The plan of an optional match gets all rows at once, and holds them back itself.
-            let is_optional = matches!(last.op, Op::Optional(..));
-            if !(is_optional && held.last_mut().is_some_and(|it| it.append(&batch))) {
-                held.push(batch);
-            }
+            let is_joined = matches!(last.op, Op::Optional(..))
+                && !needs_dry_run(&batch)
+                && (held.back_mut()).is_some_and(|it: &mut Batch<'v>| it.append(&batch));
+            held.extend((!is_joined).then_some(batch));
             if cells >= HELD_CELLS_MAX.get() {
-                fetch(&held)?;
-                for batch in held.drain(..) {
-                    proceed!(step(it, batch));
-                }
+                proceed!(release(it, &mut held, true));
                 cells = 0;
                 bytes.clear();
             }
             Ok(Flow::Continue)
         }));
-        if !held.is_empty() {
-            fetch(&held)?;
-        }
-        for batch in held {
-            proceed!(step(self, batch));
-        }
-        Ok(Flow::Continue)
+        release(self, &mut held, true)
     }
 }
 
@@ -276,5 +266,5 @@ fn fetch_pairs(worker: &Worker<'_>, hop: &Hop, batches: &[Batch<'_>]) -> Result<
         return Ok(());
     };
     let [nodes, others] = [hop.from, to].map(|it| nodes_in(batches, it));
-    (worker.part).fetch_between([&nodes, &others], &worker.hints.hop(hop, Pace::Batches, 0))
+    (worker.part).fetch_between([&nodes, &others], &worker.hints.hop(hop, 0))
 }

@@ -9,8 +9,8 @@ mod worker;
 use std::rc::Rc;
 
 pub(super) use self::sample::Sample;
-pub(super) use self::worker::Worker;
 pub(crate) use self::worker::run_fragment;
+pub(super) use self::worker::{Step, Worker};
 use engram_types::planted;
 
 use super::batch::Consumer;
@@ -22,7 +22,9 @@ use crate::plan::Program;
 use crate::plan::fragments::{Fragment, Seeds, fingerprint, fragments};
 use crate::plan::operator::Op;
 use crate::store::Way;
-use crate::store::pushdown::{Form, Job, Next, Partitions, Records, Start, Task, Traffic};
+use crate::store::pushdown::{
+    Form, Job, Next, Partitions, Records, Start, Task, Traffic, is_repeat,
+};
 use crate::value::Value;
 
 /// The input rows of one job. They start few if the statement may stop early.
@@ -279,10 +281,14 @@ impl<'a> Executor<'a> {
             flow
         };
         let outcome = self.produce(before, &mut |it| {
+            let last = rows.len().checked_sub(1).map(|at| rows.row(at));
+            for (at, slot) in fragment.kept.iter().enumerate() {
+                let value = &it.row[*slot];
+                let is_sent = fragment.inputs.binary_search(slot).is_ok()
+                    && !last.is_some_and(|it| is_repeat(&it[at], value));
+                bytes += if is_sent { value.size_bytes() } else { 0 };
+            }
             let _ = rows.save(&it.row, &fragment.kept)?;
-            bytes += (fragment.inputs.iter())
-                .map(|slot| it.row[*slot].size_bytes())
-                .sum::<usize>();
             if rows.len() < rows_max && bytes < JOB_BYTES_MAX {
                 return Ok(Flow::Continue);
             }
@@ -352,14 +358,7 @@ impl<'a> Executor<'a> {
                 Some(selection) => Start::Scan(selection),
                 None => return Ok(None),
             },
-            (Seeds::Node(slot), _)
-                if nodes(slot)
-                    >= if fragment.expands {
-                        1
-                    } else {
-                        ROUTED_ROWS_MIN.get()
-                    } =>
-            {
+            (Seeds::Node(slot), _) if fragment.expands || nodes(slot) >= ROUTED_ROWS_MIN.get() => {
                 Start::Node(column(&fragment.inputs, slot))
             }
             (Seeds::Edges(hop), _) if nodes(hop.from) > 0 => {

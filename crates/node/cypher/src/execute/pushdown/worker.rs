@@ -1,8 +1,5 @@
 //! Runs one fragment in one partition, and hands a page of records to its [`Part`].
 
-use std::cell::RefCell;
-use std::rc::Rc;
-
 use rustc_hash::FxHashMap;
 
 use super::Sample;
@@ -17,16 +14,14 @@ use crate::options::Options;
 use crate::plan::Program;
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::fragments::{Fragment, Seeds, fingerprint, fragments};
-use crate::plan::hints::{Hint, Hints, Pace};
+use crate::plan::hints::{Hint, Hints};
 use crate::plan::operator::{Count, Op, Operator, Sort, Window};
+use crate::plan::walk::{Use, walk};
 use crate::store::pushdown::{Form, Part, Task};
 use crate::store::{Direction, Expansion};
 use crate::syntax::ast::Mode;
 use crate::transaction::{Graph, narrow};
 use crate::value::Value;
-
-/// By the number of a prefetch, and the pace of the operators after it.
-type KnownHints = FxHashMap<(usize, Pace), Option<Rc<Hint>>>;
 
 /// What an executor has while it runs a fragment.
 pub(in crate::execute) struct Worker<'a> {
@@ -35,17 +30,40 @@ pub(in crate::execute) struct Worker<'a> {
     /// Holds the origin of each row, as a node.
     pub origin: Slot,
     pub hints: Hints<'a>,
-    known_hints: RefCell<KnownHints>,
+    /// By their numbers, the operators that take the batches of many seeds. Those of other nested plans see one row.
+    pub steps: FxHashMap<usize, Step>,
+}
+
+/// How an operator learns what it will read of other parts.
+pub(in crate::execute) struct Step {
+    /// Only of a prefetch.
+    pub hint: Option<Hint>,
+    /// Whether its later reads depend on its earlier ones, so that only a dry run finds them.
+    pub is_nested: bool,
 }
 
 impl Worker<'_> {
-    /// `None` unless the operator is a prefetch.
-    pub fn hint(&self, operator: &Operator, pace: Pace) -> Option<Rc<Hint>> {
-        let mut known = self.known_hints.borrow_mut();
-        let hint = known.entry((operator.number, pace));
-        hint.or_insert_with(|| self.hints.hint(operator, pace).map(Rc::new))
-            .clone()
+    fn add_steps(&mut self, operators: &[Operator]) {
+        for operator in operators {
+            let (hint, is_nested) = (self.hints.hint(operator), is_nested(operator));
+            self.steps.insert(operator.number, Step { hint, is_nested });
+            if let Op::Optional(plan, _) = &operator.op
+                && plan.iter().all(|it| it.op.is_pattern_step())
+            {
+                self.add_steps(plan);
+            }
+        }
     }
+}
+
+fn is_nested(operator: &Operator) -> bool {
+    let (mut plans, mut loops) = (0, matches!(operator.op, Op::VariableExpand(_)));
+    walk(std::slice::from_ref(operator), &mut |it| match it {
+        Use::Plan(_) => plans += 1,
+        Use::Expr(Expr::Comprehension(..) | Expr::Quantified(..) | Expr::Reduce(_)) => loops = true,
+        _ => {}
+    });
+    plans > 1 || loops
 }
 
 /// The input rows of a job, one after another.
@@ -73,7 +91,7 @@ pub(crate) fn run_fragment(
             fingerprint(program) == task.fingerprint && inputs.len() == rows * it.inputs.len()
         })
         .ok_or_else(|| refusal("this node has planned the statement differently"))?;
-    let worker = Worker {
+    let mut worker = Worker {
         part,
         fragment,
         origin: match fragment.seeds {
@@ -81,8 +99,10 @@ pub(crate) fn run_fragment(
             Seeds::Node(_) | Seeds::Edges(_) => program.is_read.len(),
         },
         hints: Hints::new(fragment),
-        known_hints: RefCell::default(),
+        steps: FxHashMap::default(),
     };
+    worker.add_steps(fragment.steps());
+    worker.add_steps(fragment.shared_consumer().map_or(&[], std::slice::from_ref));
     let store = graph.store;
     let mut executor = Executor::new(program, graph, options, &[]);
     (executor.columns, executor.worker) = (store.columns(), Some(&worker));
@@ -109,13 +129,12 @@ impl<'a> Executor<'a> {
         }
         let operands: Vec<Expr> = match (form, fragment.shared_consumer().map(|it| &it.op)) {
             (Form::Rows, _) => slots_as_exprs(&fragment.outputs).collect(),
-            (Form::Operands, Some(Op::Sort(sort))) => {
-                let keys = sort.keys.iter().map(|it| it.0.clone());
+            (Form::Operands, Some(op @ Op::Sort(_))) => {
+                let keys = op.operands().into_iter().cloned();
                 keys.chain(slots_as_exprs(&fragment.passed_on)).collect()
             }
-            (Form::Operands, Some(Op::Aggregate(it))) => {
-                let arguments = it.calls.iter().flat_map(|it| &it.arguments);
-                (it.keys.iter().map(|it| &it.1).chain(arguments).cloned()).collect()
+            (Form::Operands, Some(op @ Op::Aggregate(_))) => {
+                op.operands().into_iter().cloned().collect()
             }
             (Form::First(end), Some(Op::Sort(sort))) => {
                 return self.emit_first(worker, (sort, end), rows);

@@ -39,8 +39,12 @@ impl<'a> Executor<'a> {
             return Ok(Flow::Continue);
         };
         let (mut states, mut progress) = (States::new(op, start, self.budget), Vec::new());
+        let guesses = self.guessed_reads();
         loop {
             let length_max = states.explore(self)?;
+            if self.guessed_reads() > guesses {
+                return Ok(Flow::Continue);
+            }
             progress.resize(states.ends.len(), Progress::default());
             for (end, progress) in states.ends.iter().zip(&mut progress) {
                 if progress.count < op.count {

@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::functions::{GraphFunction, Kind};
 use crate::plan::expression::{Expr, Labels, Name, Slot};
 use crate::plan::operator::Relation;
-use crate::plan::rules::filter_steps;
+use crate::plan::rules::{count_matches, filter_steps};
 use crate::plan::{Planner, Term, unsupported};
 use crate::store::Token;
 use crate::syntax::analysis;
@@ -261,7 +261,9 @@ impl<'q> Planner<'q> {
             ExprKind::Logical(LogicalOp::And, operands) => operands
                 .iter()
                 .try_for_each(|it| self.add_conjuncts(conditions, it)),
-            ExprKind::Comparison(first, rest) if !analysis::is_random(expr) => {
+            ExprKind::Comparison(first, rest)
+                if !analysis::is_random(expr) && !count_matches::replaces(self, expr) =>
+            {
                 let (mut left, mut start) = (self.compiled(first)?, &**first);
                 for (op, operand) in rest {
                     let right = self.compiled(operand)?;

@@ -7,7 +7,7 @@ use super::emit::Emitter;
 use super::order::{Order, Step};
 use crate::error::Result;
 use crate::plan::expression::Slot;
-use crate::plan::operator::{NeighborJoin, Op};
+use crate::plan::operator::{NeighborJoin, Op, Target};
 use crate::plan::walk::{Use, walk};
 
 impl Emitter<'_, '_> {
@@ -63,6 +63,11 @@ impl Emitter<'_, '_> {
         self.reads_only_fixed = true;
         self.steps(steps)?;
         self.reads_only_fixed = false;
+        let (rows, mut key) = (self.planner.frame.rows, self.pattern.nodes[last.node].slot);
+        let is_built = !self.statistics.may_be_hub(&self.pattern, number, last.node);
+        if is_built {
+            key = self.follow_to_any_node(number, last.node)?;
+        }
         let frame = self.planner.leave_frame(outer);
         let mut saved = Vec::from_iter(self.filled.difference(&filled).copied());
         saved.sort_unstable();
@@ -79,20 +84,34 @@ impl Emitter<'_, '_> {
         let from = self.pattern.edges[number].other_end(last.node);
         let built = self.expanded.clone();
         self.expanded.splice(..0, expanded.iter().copied());
-        let (hop, _) = self.hop(number, from)?;
-        self.prefetch(hop.from, Some((hop.direction, &hop.types)), None);
-        (self.planner).scale_rows(frame.rows * self.statistics.edges[number].selectivity);
+        let hop = (!is_built).then(|| self.hop(number, from)).transpose()?;
+        if let Some((hop, _)) = &hop {
+            self.prefetch(hop.from, Some((hop.direction, &hop.types)), None);
+        }
+        (self.planner).scale_rows(rows * self.statistics.edges[number].selectivity);
         let op = Op::NeighborJoin(Box::new(NeighborJoin {
             build: frame.plan,
             inputs,
             saved,
-            key: self.pattern.nodes[last.node].slot,
-            hop,
+            from: self.pattern.nodes[from].slot,
+            key,
+            hop: hop.map(|it| it.0),
         }));
         self.push_expansion(op, number, from);
         self.expanded = built;
         self.keep_apart(expanded);
-        self.expanded.push(number);
+        self.expanded.extend((!is_built).then_some(number));
         Ok(true)
+    }
+
+    /// Expands an edge of which each node has about one. Returns a new slot for its other end.
+    fn follow_to_any_node(&mut self, number: usize, from: usize) -> Result<Slot> {
+        let (mut hop, _) = self.hop(number, from)?;
+        let end = self.planner.slot("");
+        hop.to = Target::Bind(self.planner.read(end));
+        self.prefetch(hop.from, Some((hop.direction, &hop.types)), None);
+        self.push_expansion(Op::Expand(hop, None), number, from);
+        self.expanded.push(number);
+        Ok(end)
     }
 }

@@ -4,6 +4,8 @@
 //! and it may spare a row on which an expression would have failed.
 
 mod count_branches;
+/// Applied to each expression, before it is compiled.
+pub(super) mod count_matches;
 mod count_nodes;
 mod count_rows;
 /// Applied to each condition of a `WHERE`, before it is compiled.

@@ -1,6 +1,7 @@
 //! The rewrite rules: each spares work, keeps the rows, and adds no error.
 
 mod constants;
+mod counts;
 mod filters;
 mod joins;
 mod merges;

@@ -8,7 +8,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use engram_api::base::failure::QueryFailure;
 use engram_core::planted;
 use engram_cypher::store::Selection;
-use engram_cypher::store::pushdown::{Form, Job, Next, Records, Start};
+use engram_cypher::store::pushdown::{Form, Job, Next, Records, Start, is_repeat};
 use engram_cypher::{Result, Store as _, Value};
 
 use super::exchange::NODE_BYTES_MAX;
@@ -165,7 +165,9 @@ impl EngineStore {
             }),
             _ if is_small_write || !self.has_all_columns()? => None,
             Start::Node(column) => {
-                let (mut rows, mut last) = (vec![Vec::new(); parts], 0);
+                // A row without a node stays with the one before it, and the first ones here if they can.
+                let here = (self.snapshot().parts.iter()).position(|it| !it.is_remote());
+                let (mut rows, mut last) = (vec![Vec::new(); parts], here.unwrap_or(0));
                 for row in 0..job.rows as u32 {
                     last = part_of(row, *column).unwrap_or(last);
                     rows[last].push(row);
@@ -235,10 +237,20 @@ impl<'s> Gather<'s> {
         let mut streams = Vec::with_capacity(rows.len());
         for rows in rows {
             let mut inputs = Blob::default();
-            let mut values = rows
+            let mut last: &[Value] = &[];
+            for row in rows
                 .iter()
-                .flat_map(|it| &job.inputs[*it as usize * width..][..width]);
-            (values.try_for_each(|it| inputs.value(it, store))).ok_or_else(|| store.unfit())?;
+                .map(|it| &job.inputs[*it as usize * width..][..width])
+            {
+                for (at, value) in row.iter().enumerate() {
+                    let repeats = last.get(at).is_some_and(|it| is_repeat(it, value));
+                    inputs.number(if repeats { width as u64 } else { 0 });
+                    if !repeats {
+                        inputs.value(value, store).ok_or_else(|| store.unfit())?;
+                    }
+                }
+                last = row;
+            }
             let request = (!rows.is_empty()).then(|| PageRequest {
                 rows,
                 inputs,

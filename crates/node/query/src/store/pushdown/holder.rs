@@ -41,6 +41,9 @@ impl EngineStore {
         };
         Ok(match question {
             Question::Matches(lookup) => Answer::Matches(self.own_matches(lookup)?),
+            Question::FewMatches(lookups, most, bytes_max) => {
+                self.own_few_matches(lookups, *most, *bytes_max)?
+            }
             Question::Samples(subject) => {
                 let kept = view.kept_samples(key(subject));
                 Answer::Samples(kept.iter().map(|it| (**it).clone()).collect())

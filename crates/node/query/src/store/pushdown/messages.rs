@@ -106,6 +106,8 @@ pub enum Question {
     Unsettled,
     Outline,
     Matches(Lookup),
+    /// The nodes of each lookup that has fewer than so many, up to so many bytes.
+    FewMatches(Vec<Lookup>, usize, usize),
     Samples(SampleSubject),
     KeepSample(SampleSubject, EdgeSample),
     /// How many relationships of each type these nodes have here.
@@ -141,6 +143,8 @@ pub enum Answer {
     Unsettled(WriteKeys),
     Outline(Outline),
     Matches(Matches),
+    /// Each node with its id, for the first lookups.
+    FewMatches(Vec<Option<Vec<(String, MemoryHash)>>>),
     Samples(Vec<EdgeSample>),
     Kept,
     /// The position of a node, a type, and a count.
@@ -243,8 +247,9 @@ pub struct PageRequest {
     pub fragment: usize,
     pub form: Form,
     pub seeds: Seeds,
-    /// The numbers of the input rows that the part gets, and their values.
+    /// The numbers of the input rows that the part gets.
     pub rows: Vec<u32>,
+    /// For each of their values: 0 and the value, or how many values earlier the same one stands.
     pub inputs: Blob,
     pub lists_reads: bool,
     pub after: Option<Cursor>,

@@ -20,6 +20,7 @@ mod mirrors;
 mod packing;
 mod pages;
 mod part;
+mod ranges;
 mod survey;
 
 use std::cell::{Cell, RefCell};

@@ -83,9 +83,13 @@ pub fn fill(
     let (arena, link) = (Arena::default(), &site.0.link);
     let mut store = PartStore::new(site, &arena);
     store.begin(request.estimates.clone(), request.lists_reads);
-    let (mut reader, mut inputs) = (request.inputs.reader(), Vec::new());
+    let (mut reader, mut inputs) = (request.inputs.reader(), Vec::<Value>::new());
     while !reader.0.is_empty() {
-        inputs.push(reader.value(&store).ok_or_else(|| store.unfit())?);
+        let value = reader.index().and_then(|back| match back {
+            0 => reader.value(&store),
+            _ => inputs.get(inputs.len().checked_sub(back)?).cloned(),
+        });
+        inputs.push(value.ok_or_else(|| store.unfit())?);
     }
     let Some(Value::Map(parameters)) = request.parameters.reader().value(&store) else {
         return Err(store.unfit());
@@ -411,5 +415,21 @@ impl Part for Filling<'_, '_> {
 
     fn fetch_between(&self, nodes: [&[u32]; 2], hop: &WantedHop) -> Result<()> {
         self.store.fetch_pairs(nodes, hop.way(), &hop.keys)
+    }
+
+    fn start_guessing(&self) {
+        self.store.start_guessing();
+    }
+
+    fn fetch_guessed(&self) -> Result<()> {
+        self.store.fetch_guessed()
+    }
+
+    fn misses(&self) -> usize {
+        self.store.misses()
+    }
+
+    fn guesses(&self) -> usize {
+        self.store.guesses()
     }
 }

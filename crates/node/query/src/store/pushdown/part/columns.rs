@@ -1,14 +1,16 @@
 //! The part's store as the executor reads it in batches. A read that meets something unknown fetches it for its batch.
 
+use engram_core::planted;
 use engram_core::transaction::Heading;
 use engram_core::value::Cell;
 use engram_cypher::Result;
-use engram_cypher::store::pushdown::{WantedHop, Wants};
+use engram_cypher::store::pushdown::WantedHop;
 use engram_cypher::store::{Columns, Direction, Expansion, NO_HANDLE, Piece, Token, Way};
 
 use super::PartStore;
 use super::fetch::{ascending, plain_hop};
 use super::foreign::Foreign;
+use super::guesses::Lack;
 use super::reads::Read;
 use crate::store::pushdown::holder::incoming_degrees;
 use crate::store::pushdown::messages::Field;
@@ -22,6 +24,16 @@ fn cell_of(fact: Fact<'_>) -> Cell<'_> {
     match fact {
         Fact::Cell(cell) => cell,
         Fact::Unknown | Fact::Packed(_) => Cell::Omitted,
+    }
+}
+
+/// A label is guessed to be there, so that a dry run finds what its pattern reads next.
+fn guessed_fact(lack: Lack) -> Fact<'static> {
+    match lack {
+        Lack::NodeField(Field::Label(_)) => Fact::Cell(Cell::Boolean(true)),
+        Lack::NodeField(Field::ElementId) => Fact::Cell(Cell::Text(b"")),
+        Lack::NodeField(Field::Key(_)) | Lack::EdgeField(Field::Key(_)) => Fact::Cell(Cell::Null),
+        _ => Fact::Unknown,
     }
 }
 
@@ -49,7 +61,8 @@ impl<'p> PartStore<'p> {
                 }),
             )
         };
-        self.complete(read, || self.fetch_missed_facts(nodes, field))
+        let fetch = || self.fetch_missed_facts(nodes, field);
+        self.complete((Lack::NodeField(field), nodes), read, fetch)
     }
 
     /// As [`Self::node_facts`].
@@ -64,18 +77,28 @@ impl<'p> PartStore<'p> {
                 others.map(|(at, edge)| (at, columns.fact(field, (edge - first) as usize))),
             )
         };
-        self.complete(read, || self.fetch_missed_edge_facts(edges, field))
+        let fetch = || self.fetch_missed_edge_facts(edges, field);
+        self.complete((Lack::EdgeField(field), edges), read, fetch)
     }
 
     fn complete(
         &self,
+        (lack, items): (Lack, &[u32]),
         read: impl Fn() -> Vec<(usize, Fact<'p>)>,
         fetch: impl FnOnce() -> Result<()>,
     ) -> Vec<(usize, Fact<'p>)> {
         let is_whole =
             |facts: &[(usize, Fact<'p>)]| !facts.iter().any(|it| matches!(it.1, Fact::Unknown));
         let mut facts = read();
-        if !is_whole(&facts) {
+        if is_whole(&facts) {
+            return facts;
+        }
+        let unknown = facts.iter().filter(|it| matches!(it.1, Fact::Unknown));
+        if self.may_guess(lack, unknown.map(|it| [items[it.0], 0])) {
+            for (_, fact) in facts.iter_mut().filter(|it| matches!(it.1, Fact::Unknown)) {
+                *fact = guessed_fact(lack);
+            }
+        } else {
             self.succeeds(|| {
                 fetch()?;
                 facts = read();
@@ -83,6 +106,13 @@ impl<'p> PartStore<'p> {
             });
         }
         facts
+    }
+
+    /// As [`Self::exists`]. A dry run goes on as if the node did.
+    #[inline]
+    fn end_exists(&self, foreign: &mut Foreign<'p>, node: u32) -> Option<bool> {
+        (self.exists(foreign, node))
+            .or_else(|| self.may_guess(Lack::End, [[node, 0]]).then_some(true))
     }
 
     /// Appends the edges at a node that the part stores. `None` if it is unknown whether an end exists.
@@ -119,7 +149,7 @@ impl<'p> PartStore<'p> {
             let end = self.view.other_end(edges[at], heading);
             let exists = match heading {
                 Heading::In => self.view.shows(end),
-                Heading::Out => self.exists(foreign, end)?,
+                Heading::Out => self.end_exists(foreign, end)?,
             };
             if exists {
                 edges[ends.len()] = edges[at];
@@ -149,10 +179,13 @@ impl<'p> PartStore<'p> {
         if self.is_alone() || heading == Heading::Out && !is_foreign {
             return Some(());
         }
-        let ([first, len], own) = (foreign.ways[way].of_nodes.get(node)?, edges.len() - start);
+        let Some([first, len]) = foreign.ways[way].of_nodes.get(node) else {
+            return self.may_guess(Lack::List(way), [[node, 0]]).then_some(());
+        };
+        let own = edges.len() - start;
         for at in first..first + len {
             let [edge, end] = foreign.listed[at as usize];
-            if heading == Heading::In || self.exists(foreign, end)? {
+            if heading == Heading::In || self.end_exists(foreign, end)? {
                 edges.push(edge);
                 ends.push(end);
             }
@@ -230,16 +263,9 @@ impl<'p> PartStore<'p> {
         (heading, types): (Heading, &[Token]),
         labels: &[Token],
     ) -> Vec<u32> {
-        let (way, direction) = (self.way(heading, types), direction_of(heading));
+        let way = self.way(heading, types);
         let counts = self.foreign.borrow_mut().ways[way].counts_for(labels);
-        let hop = WantedHop {
-            is_counted: true,
-            far: Wants {
-                labels: labels.to_vec(),
-                ..Wants::default()
-            },
-            ..plain_hop(Way { direction, types })
-        };
+        let (hop, misses) = (self.hop_of(way, Some(counts)), self.misses());
         let names = self.names(types);
         // The lengths of lists cost no more than remembering them.
         if heading == Heading::In
@@ -262,6 +288,9 @@ impl<'p> PartStore<'p> {
                 self.add_incoming(own, &unknown, (way, counts), &hop)
             }
         };
+        if self.is_guessing() && self.misses() > misses && !planted!("part-keeps-guessed-counts") {
+            return vec![1; nodes.len()];
+        }
         let known = &mut self.foreign.borrow_mut().ways[way].counts[counts].in_all;
         unknown
             .into_iter()
@@ -305,8 +334,10 @@ impl<'p> PartStore<'p> {
             nodes.iter().map(count).collect()
         };
         let found = elsewhere().or_else(|| {
-            let nodes = ascending(nodes.to_vec());
-            self.succeeds(|| self.fetch_missed_lists(&nodes, hop));
+            if self.may_guess(Lack::Degree(way, counts), nodes.iter().map(|it| [*it, 0])) {
+                return Some(Vec::new());
+            }
+            self.succeeds(|| self.fetch_missed_lists(nodes, hop));
             elsewhere()
         });
         match found {
@@ -359,7 +390,10 @@ impl<'p> PartStore<'p> {
             .or_else(|| lists.of_nodes.get(ends[0]));
         let (list, other) = match outgoing {
             Some(span) => (foreign.span(span), ends[1]),
-            None => (foreign.span(incoming()?.of_nodes.get(ends[1])?), ends[0]),
+            None => match incoming().and_then(|it| it.of_nodes.get(ends[1])) {
+                Some(span) => (foreign.span(span), ends[0]),
+                None => return self.may_guess(Lack::Pair(way), [ends]).then_some(()),
+            },
         };
         let hash = self.hash_in(foreign, other);
         let first = list.partition_point(|it| self.hash_in(foreign, it[1]) < hash);

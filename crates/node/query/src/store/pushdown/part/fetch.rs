@@ -14,8 +14,6 @@ use crate::store::relationships::headings;
 
 /// A miss also asks for so many of the next nodes or edges.
 const READ_AHEAD: usize = 4 << 10;
-/// The levels of a path of variable length are fetched ahead only while they have at most so many nodes.
-const LEVEL_NODES_MAX: usize = 64 << 10;
 
 /// The distinct handles, without [`NO_HANDLE`].
 pub(super) fn ascending(mut items: Vec<u32>) -> Vec<u32> {
@@ -69,7 +67,7 @@ impl<'p> PartStore<'p> {
         let is_here = |hop: &WantedHop| {
             hop.direction == Direction::Outgoing
                 && self.knows_ends()
-                && (reach == Reach::Hop && hop.length == 1 || self.wants_nothing(&hop.far))
+                && (reach == Reach::Hop || self.wants_nothing(&hop.far))
                 && !self.has_foreign(nodes)
         };
         !self.is_alone()
@@ -79,7 +77,7 @@ impl<'p> PartStore<'p> {
 
     /// Also finds out whether the nodes exist.
     pub fn fetch(&self, nodes: &[u32], wants: &Wants, reach: Reach) -> Result<()> {
-        if self.is_alone() {
+        if self.is_alone() || self.is_guessing() {
             return Ok(());
         }
         let fields = self.fields_of(wants);
@@ -96,44 +94,20 @@ impl<'p> PartStore<'p> {
         if wants.hops.is_empty() {
             return self.run(requests);
         }
-        let (mut nodes, of_facts) = (ascending(nodes.to_vec()), requests.len());
+        let nodes = ascending(nodes.to_vec());
         for hop in &wants.hops {
             requests.extend(self.hop_requests(&nodes, hop, need));
         }
-        // A subquery that runs row by row announces one node at a time.
-        let (is_hint, mut ahead) = (nodes.len() > 1, Vec::new());
-        if let [node] = nodes[..]
-            && requests.len() > of_facts
-        {
-            ahead = self.hinted_after(node);
-            for hop in &wants.hops {
-                requests.extend(self.hop_requests(&ahead, hop, Need::Few));
-            }
-        }
         self.run(requests)?;
-        nodes.extend(ahead);
         for hop in wants.hops.iter().filter(|_| reach != Reach::Nodes) {
             self.fetch_far_ends(&nodes, hop, reach)?;
-        }
-        if is_hint {
-            self.foreign.borrow_mut().hinted = nodes;
         }
         Ok(())
     }
 
-    /// The next nodes of the last hint, if it had this one. Its first ones follow its last, since rows may come in any order.
-    fn hinted_after(&self, node: u32) -> Vec<u32> {
-        let hinted = &self.foreign.borrow().hinted;
-        let Ok(at) = hinted.binary_search(&node) else {
-            return Vec::new();
-        };
-        let others = hinted[at + 1..].iter().chain(&hinted[..at]);
-        ascending(others.take(READ_AHEAD).copied().collect())
-    }
-
     /// The lists of the nodes must be here.
     fn fetch_far_ends(&self, nodes: &[u32], hop: &WantedHop, reach: Reach) -> Result<()> {
-        let reads_all = hop.length > 1 || reach == Reach::All && !self.wants_nothing(&hop.far);
+        let reads_all = reach == Reach::All && !self.wants_nothing(&hop.far);
         let (names, mut ends) = (self.names(&hop.types), Vec::new());
         let add_ends = |ends: &mut Vec<u32>, heading, visits_own: bool| {
             let (foreign, mut edges) = (&mut *self.foreign.borrow_mut(), Vec::new());
@@ -168,24 +142,12 @@ impl<'p> PartStore<'p> {
         {
             add_ends(&mut ends, Heading::In, true);
         }
-        let (ends, mut far) = (ascending(ends), hop.far.clone());
-        if hop.length > 1 && ends.len() <= LEVEL_NODES_MAX {
-            let length = hop.length - 1;
-            far.hops = vec![WantedHop {
-                length,
-                ..hop.clone()
-            }];
-            return self.fetch(&ends, &far, Reach::Hop);
-        }
-        self.fetch(
-            &ends,
-            &far,
-            if reach == Reach::All {
-                reach
-            } else {
-                Reach::Nodes
-            },
-        )
+        let reach = if reach == Reach::All {
+            reach
+        } else {
+            Reach::Nodes
+        };
+        self.fetch(&ascending(ends), &hop.far, reach)
     }
 
     /// A transaction that lists its reads has to list each test of a label.
@@ -198,7 +160,12 @@ impl<'p> PartStore<'p> {
     }
 
     /// For the foreign nodes of which a field or the existence is unknown.
-    fn fact_requests(&self, nodes: &[u32], fields: &[Field<Token>], need: Need) -> Vec<Request> {
+    pub(super) fn fact_requests(
+        &self,
+        nodes: &[u32],
+        fields: &[Field<Token>],
+        need: Need,
+    ) -> Vec<Request> {
         if !self.has_foreign(nodes) {
             return Vec::new();
         }
@@ -235,7 +202,7 @@ impl<'p> PartStore<'p> {
         requests.collect()
     }
 
-    fn hop_requests(&self, nodes: &[u32], hop: &WantedHop, need: Need) -> Vec<Request> {
+    pub(super) fn hop_requests(&self, nodes: &[u32], hop: &WantedHop, need: Need) -> Vec<Request> {
         let (foreign, mut requests) = (&mut *self.foreign.borrow_mut(), Vec::new());
         for &heading in headings(hop.direction) {
             let way = self.way_of(foreign, heading, &hop.types);
@@ -308,19 +275,26 @@ impl<'p> PartStore<'p> {
                 Heading::In => [other, node],
             }));
         }
+        let way = self.way_of(&mut self.foreign.borrow_mut(), Heading::Out, way.types);
+        self.run(self.pair_requests(pairs, way, keys))
+    }
+
+    /// Each pair is a source and a target.
+    pub(super) fn pair_requests(
+        &self,
+        mut pairs: Vec<[u32; 2]>,
+        way: usize,
+        keys: &[Token],
+    ) -> Vec<Request> {
         pairs.retain(|it| self.is_foreign(it[0]));
         pairs.sort_unstable();
         pairs.dedup();
-        let mut foreign = self.foreign.borrow_mut();
-        let number = self.way_of(&mut foreign, Heading::Out, way.types);
-        pairs.retain(|it| !foreign.ways[number].of_pairs.contains_key(it));
-        let groups = self.by_home(&mut foreign, pairs, |it| it[0]).into_iter();
-        drop(foreign);
-        self.run(
-            groups
-                .map(|(parts, pairs)| Request::pairs(parts, number, &pairs, keys_of(keys)))
-                .collect(),
-        )
+        let foreign = &mut *self.foreign.borrow_mut();
+        pairs.retain(|it| !foreign.ways[way].of_pairs.contains_key(it));
+        let groups = self.by_home(foreign, pairs, |it| it[0]).into_iter();
+        let requests =
+            groups.map(|(parts, pairs)| Request::pairs(parts, way, &pairs, keys_of(keys)));
+        requests.collect()
     }
 
     /// For a read that no hint has announced.
@@ -342,53 +316,39 @@ impl<'p> PartStore<'p> {
     }
 
     pub(super) fn fetch_missed_edge_facts(&self, edges: &[u32], field: Field<Token>) -> Result<()> {
-        let (first, mut requests) = (self.view.edge_end(), Vec::new());
-        let mut foreign = self.foreign.borrow_mut();
-        let ahead = match edges {
-            [edge] => {
-                *edge + 1..(first + foreign.edges.len() as u32).min(*edge + READ_AHEAD as u32)
-            }
-            _ => 0..0,
-        };
-        for (edges, need) in [
-            (ascending(edges.to_vec()), Need::All),
-            (ahead.collect(), Need::Few),
-        ] {
-            let numbers = edges
-                .into_iter()
-                .filter_map(|it| Some((it, it.checked_sub(first)? as usize)));
-            let unknown = numbers
-                .filter(|it| matches!(foreign.edge_columns.fact(field, it.1), Fact::Unknown));
-            let unknown =
-                Vec::from_iter(unknown.map(|(edge, number)| [foreign.edges[number].ends[0], edge]));
-            for (parts, edges) in self.by_home(&mut foreign, unknown, |it| it[0]) {
-                let edges = edges.iter().map(|it| it[1]).collect();
-                requests.push(Request::facts(
-                    parts[0],
-                    Items::Edges,
-                    edges,
-                    &[field],
-                    need,
-                ));
-            }
+        let mut requests = self.edge_fact_requests(&ascending(edges.to_vec()), field, Need::All);
+        if let [edge] = edges {
+            let end = self.view.edge_end() + self.foreign.borrow().edges.len() as u32;
+            let ahead = Vec::from_iter((*edge + 1..end).take(READ_AHEAD));
+            requests.extend(self.edge_fact_requests(&ahead, field, Need::Few));
         }
-        drop(foreign);
         self.run(requests)
+    }
+
+    pub(super) fn edge_fact_requests(
+        &self,
+        edges: &[u32],
+        field: Field<Token>,
+        need: Need,
+    ) -> Vec<Request> {
+        let (foreign, first) = (&mut *self.foreign.borrow_mut(), self.view.edge_end());
+        let numbers = (edges.iter()).filter_map(|it| Some((*it, it.checked_sub(first)? as usize)));
+        let unknown =
+            numbers.filter(|it| matches!(foreign.edge_columns.fact(field, it.1), Fact::Unknown));
+        let unknown =
+            Vec::from_iter(unknown.map(|(edge, number)| [foreign.edges[number].ends[0], edge]));
+        let groups = self.by_home(foreign, unknown, |it| it[0]).into_iter();
+        let requests = groups.map(|(parts, edges)| {
+            let edges = edges.iter().map(|it| it[1]).collect();
+            Request::facts(parts[0], Items::Edges, edges, &[field], need)
+        });
+        requests.collect()
     }
 
     /// As [`Self::fetch_missed_facts`], for lists or their counts.
     pub(super) fn fetch_missed_lists(&self, nodes: &[u32], hop: &WantedHop) -> Result<()> {
-        let mut nodes = nodes.to_vec();
-        if let [node] = nodes[..] {
-            let ahead = self.hinted_after(node);
-            let requests = [(&nodes, Need::All), (&ahead, Need::Few)]
-                .map(|it| self.hop_requests(it.0, hop, it.1));
-            self.run(requests.into_iter().flatten().collect())?;
-            nodes.extend(ahead);
-        } else {
-            nodes = ascending(nodes);
-            self.run(self.hop_requests(&nodes, hop, Need::All))?;
-        }
+        let nodes = ascending(nodes.to_vec());
+        self.run(self.hop_requests(&nodes, hop, Need::All))?;
         self.fetch_far_ends(&nodes, hop, Reach::All)
     }
 
@@ -416,7 +376,6 @@ pub fn plain_hop(way: Way<'_>) -> WantedHop {
         types: way.types.to_vec(),
         keys: Vec::new(),
         is_counted: false,
-        length: 1,
         far: Wants::default(),
     }
 }

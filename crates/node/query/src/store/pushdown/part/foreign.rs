@@ -66,8 +66,6 @@ pub struct Foreign<'p> {
     pub ways: Vec<Lists>,
     /// The edges of all lists, each with its other end.
     pub listed: Vec<[u32; 2]>,
-    /// The nodes of the last hint, ascending. A list that it has missed comes with those of the next nodes.
-    pub hinted: Vec<u32>,
     pub kept_bytes: usize,
 }
 

@@ -9,6 +9,7 @@ mod columns;
 mod existence;
 mod fetch;
 mod foreign;
+mod guesses;
 mod mirrored;
 mod reads;
 mod rounds;
@@ -26,6 +27,7 @@ use engram_cypher::{Error, NodeId, RelationshipId, Result};
 
 use self::existence::Existence;
 use self::foreign::Foreign;
+use self::guesses::Guesses;
 use self::mirrored::Mirroring;
 use self::reads::Reads;
 use super::messages::Layout;
@@ -65,6 +67,7 @@ pub struct PartStore<'p> {
     arena: Cell<&'p Arena>,
     foreign: RefCell<Foreign<'p>>,
     existence: RefCell<Existence>,
+    guesses: RefCell<Guesses>,
     mirroring: RefCell<Mirroring<'p>>,
     reads: RefCell<Reads>,
     estimates: RefCell<std::vec::IntoIter<u64>>,
@@ -103,6 +106,7 @@ impl<'p> PartStore<'p> {
             arena: Cell::new(arena),
             foreign: RefCell::default(),
             existence: RefCell::default(),
+            guesses: RefCell::default(),
             mirroring: RefCell::default(),
             reads: RefCell::default(),
             estimates: RefCell::default(),

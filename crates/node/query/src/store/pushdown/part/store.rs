@@ -22,6 +22,8 @@ impl PartStore<'_> {
         let value = match self.or_failure(fact)? {
             Some(Fact::Cell(cell)) => decoded(cell),
             Some(Fact::Packed(bytes)) => Reader(bytes).value(self),
+            // The guess for all labels or all properties.
+            Some(Fact::Unknown) if self.is_guessing() => Value::list(Vec::new()).ok(),
             _ => None,
         };
         value.ok_or_else(|| self.unfit())

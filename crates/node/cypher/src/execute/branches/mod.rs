@@ -1,8 +1,11 @@
 //! Counts the matches of a pattern's outer branches, without producing them.
 
+mod lists;
+
 use engram_types::planted;
 use rustc_hash::FxHashMap;
 
+use self::lists::Lists;
 use super::Executor;
 use super::batch::{BATCH_ROWS, Batch};
 use super::expand::relationships_in;
@@ -11,7 +14,7 @@ use crate::budget::{Budget, Reservation};
 use crate::error::Result;
 use crate::plan::expression::Slot;
 use crate::plan::operator::Branch;
-use crate::store::{Direction, Expansion, NO_HANDLE, Store, Way};
+use crate::store::{Direction, Expansion, NO_HANDLE, Neighbor, Store, Way};
 use crate::transaction::{narrow, widen};
 use crate::value::operators::integer_overflow;
 use crate::value::{NodeId, RelationshipId};
@@ -27,6 +30,7 @@ pub(super) struct Cache<'a> {
     budget: &'a Budget<'a>,
     counts: FxHashMap<(usize, NodeId), i64>,
     held: Reservation<'a>,
+    lists: Lists<'a>,
 }
 
 impl<'a> Cache<'a> {
@@ -35,6 +39,7 @@ impl<'a> Cache<'a> {
             budget,
             counts: FxHashMap::default(),
             held: budget.reserve(),
+            lists: Lists::new(budget),
         }
     }
 
@@ -71,6 +76,11 @@ fn multiply(rows: &mut [Tally], branch: &Branch, tallies: &[Tally]) {
         rows.matches = rows.matches.saturating_mul(factor);
         rows.work = rows.work.saturating_add(tally.work);
     }
+}
+
+fn sum(counts: impl IntoIterator<Item = i64>) -> Result<i64> {
+    let total = counts.into_iter().try_fold(0, i64::checked_add);
+    total.ok_or_else(integer_overflow)
 }
 
 /// The nodes, with null where a row has no match so far.
@@ -121,6 +131,9 @@ impl<'a> Executor<'a> {
         batch: &Batch<'_>,
         cache: &mut Cache<'a>,
     ) -> Result<Option<Vec<i64>>> {
+        if branches.iter().any(|it| it.is_listed) {
+            return Ok(None);
+        }
         let mut rows = vec![Tally::known(1); batch.len];
         for branch in branches {
             let Some(nodes) = batch.nodes(branch.from).map(|it| matched(it, &rows)) else {
@@ -216,18 +229,7 @@ impl<'a> Executor<'a> {
                 .chunks(2 * size)
                 .zip(found.nodes.chunks(2 * size))
             {
-                self.budget.work(ends.len())?;
-                let mut rows = vec![Tally::known(1); ends.len()];
-                for label in &branch.labels {
-                    for (rows, has) in rows.iter_mut().zip(columns.have_label(ends, *label)) {
-                        rows.matches &= i64::from(has);
-                    }
-                }
-                for inner in &branch.branches {
-                    let counted = self.tallies(inner, &matched(ends, &rows), false, cache)?;
-                    multiply(&mut rows, inner, &counted);
-                }
-                for (origin, rows) in origins.iter().zip(rows) {
+                for (origin, rows) in origins.iter().zip(self.rows_at_ends(branch, ends, cache)?) {
                     let tally = &mut tallies[*origin as usize];
                     tally.matches = tally.matches.saturating_add(rows.matches);
                     tally.work = tally.work.saturating_add(rows.work);
@@ -235,6 +237,56 @@ impl<'a> Executor<'a> {
             }
         }
         Ok(tallies)
+    }
+
+    /// For each node that a branch reaches, the matches that end there or go on from there.
+    fn rows_at_ends(
+        &self,
+        branch: &Branch,
+        ends: &[u32],
+        cache: &mut Cache<'a>,
+    ) -> Result<Vec<Tally>> {
+        self.budget.work(ends.len())?;
+        let mut rows = vec![Tally::known(1); ends.len()];
+        for (columns, label) in branch
+            .labels
+            .iter()
+            .filter_map(|it| Some((self.columns()?, it)))
+        {
+            for (rows, has) in rows.iter_mut().zip(columns.have_label(ends, *label)) {
+                rows.matches &= i64::from(has);
+            }
+        }
+        for inner in &branch.branches {
+            let counted = self.tallies(inner, &matched(ends, &rows), false, cache)?;
+            multiply(&mut rows, inner, &counted);
+        }
+        Ok(rows)
+    }
+
+    /// As [`Self::rows_at_ends`], with or without columns.
+    fn rows_at_neighbors(
+        &mut self,
+        branch: &Branch,
+        neighbors: &[Neighbor],
+        cache: &mut Cache<'a>,
+    ) -> Result<Vec<i64>> {
+        if self.columns.is_some() {
+            let ends = Vec::from_iter(neighbors.iter().map(|it| narrow(it.node.0)));
+            let rows = self.rows_at_ends(branch, &ends, cache)?;
+            if rows.iter().all(|it| it.matches < i64::MAX) {
+                return Ok(rows.iter().map(|it| it.matches).collect());
+            }
+        }
+        let rows = neighbors.iter().map(|neighbor| {
+            for &label in &branch.labels {
+                if !self.graph.has_label(neighbor.node, label)? {
+                    return Ok(0);
+                }
+            }
+            self.rows_of_branches(&branch.branches, Some(neighbor.node), cache)
+        });
+        rows.collect()
     }
 
     /// The matches of a branch that the current row has used already.
@@ -258,6 +310,7 @@ impl<'a> Executor<'a> {
         let mut rows = Some(1_i64);
         for branch in branches {
             let matches = match node.map_or_else(|| self.node_in(branch.from), |it| Ok(Some(it)))? {
+                Some(from) if branch.is_listed => self.listed_matches(branch, from, cache)?,
                 Some(from) => {
                     self.matches_of_branch(branch, from, cache)?
                         - self.used_matches(branch, from)?
@@ -292,16 +345,8 @@ impl<'a> Executor<'a> {
         self.graph
             .relationships(from, branch.direction, &branch.types, &mut found)?;
         held.grow(size_of_val(&*found))?;
-        let mut matches = 0_i64;
-        'neighbors: for neighbor in found.drain(..) {
-            for &label in &branch.labels {
-                if !self.graph.has_label(neighbor.node, label)? {
-                    continue 'neighbors;
-                }
-            }
-            let rows = self.rows_of_branches(&branch.branches, Some(neighbor.node), cache)?;
-            matches = matches.checked_add(rows).ok_or_else(integer_overflow)?;
-        }
+        let matches = sum(self.rows_at_neighbors(branch, &found, cache)?)?;
+        found.clear();
         self.spare_neighbors.push(found);
         // A single step that finds nothing costs no more than a lookup in the cache.
         if matches > 0 || !branch.branches.is_empty() {
