@@ -29,7 +29,7 @@ use clap::Parser;
 use engram_core::planted;
 
 use self::cluster::Cluster;
-use self::seed::{Counts, QUERIES_PER_SEED};
+use self::seed::{Checks, Counts, QUERIES_PER_SEED};
 
 /// As in the node's own binary.
 #[global_allocator]
@@ -49,6 +49,9 @@ struct Arguments {
     /// The share of the reads that also go to the space on several nodes, where they take most of the time.
     #[arg(long, value_name = "PERCENT", default_value_t = 100)]
     spread: usize,
+    /// Also fail if an ordinary spelling of a read takes ten times the work of another.
+    #[arg(long)]
+    compare_work: bool,
     /// Stop after so many seeds have failed.
     #[arg(long, default_value_t = 1)]
     failures: usize,
@@ -74,10 +77,11 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     }
     let seeds = arguments.first..arguments.first + arguments.queries.div_ceil(QUERIES_PER_SEED);
-    match (
-        run(seeds, arguments.spread, arguments.failures) > 0,
-        arguments.plant,
-    ) {
+    let checks = Checks {
+        spread_percent: arguments.spread,
+        compares_work: arguments.compare_work,
+    };
+    match (run(seeds, checks, arguments.failures) > 0, arguments.plant) {
         (false, None) => return ExitCode::SUCCESS,
         (true, Some(bug)) => {
             println!("found {bug}");
@@ -90,12 +94,12 @@ fn main() -> ExitCode {
 }
 
 /// Prints each failure, and returns their number.
-fn run(seeds: Range<u64>, spread_percent: usize, failures_max: usize) -> usize {
+fn run(seeds: Range<u64>, checks: Checks, failures_max: usize) -> usize {
     count_panics();
     let (cluster, began) = (Cluster::start(), Instant::now());
     let (mut counts, mut failures) = (Counts::default(), 0);
     for seed in seeds.clone() {
-        if let Err(report) = seed::run(&cluster, seed, spread_percent, &mut counts) {
+        if let Err(report) = seed::run(&cluster, seed, checks, &mut counts) {
             println!("seed {seed} failed: {report}");
             failures += 1;
         }

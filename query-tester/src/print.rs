@@ -47,6 +47,16 @@ pub const REWRITES: [Rewrite; 11] = [
     Rewrite::Profile,
 ];
 
+impl Rewrite {
+    /// Whether users write that way too. The others are there to hide something from the planner.
+    pub fn is_ordinary(self) -> bool {
+        !matches!(
+            self,
+            Self::WithoutIndexes | Self::SeparateClauses | Self::NestedUpdates | Self::Profile
+        )
+    }
+}
+
 pub struct Statement {
     pub text: String,
     pub parameters: serde_json::Map<String, Json>,

@@ -27,11 +27,19 @@ pub struct Counts {
     pub on_both: u64,
 }
 
-/// Sends `spread_percent` of the reads to the second space too. Fails with the description of a shrunken case.
+/// What is checked besides the answers of one partition.
+#[derive(Clone, Copy)]
+pub struct Checks {
+    /// The share of the reads that go to the second space too.
+    pub spread_percent: usize,
+    pub compares_work: bool,
+}
+
+/// Fails with the description of a shrunken case.
 pub fn run(
     cluster: &Cluster,
     seed: u64,
-    spread_percent: usize,
+    checks: Checks,
     counts: &mut Counts,
 ) -> Result<(), String> {
     let mut generator = Generator::new(seed);
@@ -70,10 +78,14 @@ pub fn run(
             }
         };
         let mut sends = draw_sends(&mut generator);
-        if !generator.percent(spread_percent) && !writes {
+        if !generator.percent(checks.spread_percent) && !writes {
             sends.truncate(1);
         }
-        let step = Step { query, sends };
+        let step = Step {
+            query,
+            sends,
+            compares_work: checks.compares_work,
+        };
         counts.queries += 1;
         counts.writes += u64::from(writes);
         counts.with_rows += u64::from(!outcome.0.is_empty());

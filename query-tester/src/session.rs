@@ -25,6 +25,11 @@ const CREATE_RELATIONSHIPS: &str =
     CREATE (a)-[r:$(row.type)]->(b) SET r = row.properties";
 const WHOLE_GRAPH: &str = "MATCH (n) RETURN n AS it UNION ALL MATCH ()-[r]->() RETURN r AS it";
 
+/// Of two spellings of a read, one may take so many times the work of the other.
+const WORK_RATIO_MAX: u64 = 10;
+/// Less work counts as that of reading the graph so many times.
+const GRAPH_READS_MIN: u64 = 2;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
     /// A space of one partition, through its node.
@@ -54,6 +59,8 @@ pub struct Setup {
 pub struct Step {
     pub query: Query,
     pub sends: Vec<(Layout, Vec<Rewrite>)>,
+    /// Whether the ordinary ones among its rewrites must leave its work about the same.
+    pub compares_work: bool,
 }
 
 pub struct Failure {
@@ -226,6 +233,37 @@ impl<'c> Session<'c> {
             .map_err(|it| Failure::new("a wrong graph is stored", format!("on {layout:?}\n  {it}")))
     }
 
+    /// The rows of all operators of a read, and its text.
+    fn work(&self, query: &Query, rewrites: &[Rewrite]) -> Result<(u64, String), Failure> {
+        let rewrites = [rewrites, &[Rewrite::Profile]].concat();
+        let Statement { text, parameters } = print::statement(query, &rewrites, &self.graph);
+        let query = engram_client::Query::new(&text).parameters(parameters);
+        let answer = (self.cluster).wait(self.client(Layout::OnePartition).query(query))?;
+        Ok((answer.plan.iter().filter_map(|it| it.rows).sum(), text))
+    }
+
+    fn compare_work(&self, step: &Step) -> Result<(), Failure> {
+        let rewrites = step.sends.iter().flat_map(|it| &it.1).copied();
+        let rewrites = Vec::from_iter(rewrites.filter(|it| it.is_ordinary()));
+        let texts =
+            [&[], &rewrites[..]].map(|it| print::statement(&step.query, it, &self.graph).text);
+        if texts[0] == texts[1] {
+            return Ok(());
+        }
+        let mut both = [
+            self.work(&step.query, &[])?,
+            self.work(&step.query, &rewrites)?,
+        ];
+        both.sort();
+        let [(less, cheap), (more, costly)] = both;
+        let size = (self.graph.nodes.len() + self.graph.relationships.len()) as u64;
+        if more <= WORK_RATIO_MAX * less.max(GRAPH_READS_MIN * size) {
+            return Ok(());
+        }
+        let details = format!("{less} rows: {cheap}\n{more} rows: {costly}\n");
+        Err(Failure::new("a cliff", details))
+    }
+
     /// Does nothing if the query has no determined answer.
     pub fn play(&mut self, step: &Step) -> Result<(), Failure> {
         evaluate(&step.query, &self.graph).map_or(Ok(()), |it| self.check(step, it))
@@ -261,7 +299,11 @@ impl<'c> Session<'c> {
                 .map_err(|it| Failure::new(it.kind, format!("on {layout:?}\n  {}", it.details)))?;
         }
         let Some(after) = after else {
-            return Ok(());
+            return if step.compares_work {
+                self.compare_work(step)
+            } else {
+                Ok(())
+            };
         };
         self.graph = after;
         step.sends

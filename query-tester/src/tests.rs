@@ -5,7 +5,11 @@ use engram_core::planted;
 #[test]
 fn a_sample_of_seeds_gives_the_answers_of_the_evaluator() {
     planted::enable();
-    assert_eq!(super::run(0..5, 50, 1), 0);
+    let checks = super::Checks {
+        spread_percent: 50,
+        compares_work: true,
+    };
+    assert_eq!(super::run(0..5, checks, 1), 0);
 }
 
 /// Only with shrunken limits does so small a write run on the partitions.

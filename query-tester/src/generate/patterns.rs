@@ -3,6 +3,7 @@
 use super::{Generator, KEYS, Kind, LABELS, Scope, TYPES, Type};
 use crate::syntax::{
     Clause, Direction, Element, Expr, Link, Match, Name, Pattern, Projection, Query, Shortest,
+    Variable,
 };
 use crate::value::Value;
 
@@ -68,11 +69,19 @@ impl Generator {
                 ..Pattern::default()
             };
             let is_optional = at > 0 && self.percent(50);
-            clauses.push(Clause::Match(Match {
-                is_optional,
-                patterns: vec![pattern],
-                filter: None,
-            }));
+            let filter = (at > 0 && self.percent(35)).then(|| self.exclusion(&scope, to));
+            match clauses.last_mut() {
+                // Within one clause no relationship repeats.
+                Some(Clause::Match(last)) if last.filter.is_none() && self.percent(30) => {
+                    last.patterns.push(pattern);
+                    last.filter = filter;
+                }
+                _ => clauses.push(Clause::Match(Match {
+                    is_optional,
+                    patterns: vec![pattern],
+                    filter,
+                })),
+            }
         }
         let mut projection = Projection::passing(self.percent(50).then_some(root));
         let count = Expr::Aggregate {
@@ -87,14 +96,48 @@ impl Generator {
         Query::of(clauses)
     }
 
+    /// Demands that a node differs from another, has no relationship with it, or both.
+    fn exclusion(&mut self, scope: &Scope, node: Variable) -> Expr {
+        let other = self.pick(&scope.of_kind(Kind::Node));
+        let link = Link {
+            element: Element {
+                names: self.names(&TYPES, [60, 10]),
+                ..Element::default()
+            },
+            direction: self.direction(),
+            length: None,
+        };
+        let related = Match {
+            is_optional: false,
+            patterns: vec![Pattern {
+                start: Element::named(other),
+                steps: vec![(link, Element::named(node))],
+                ..Pattern::default()
+            }],
+            filter: None,
+        };
+        let [differs, is_apart] = [
+            Expr::Apply("same", vec![Expr::Variable(other), Expr::Variable(node)]),
+            Expr::Subquery("EXISTS", Query::of(vec![Clause::Match(related)])),
+        ]
+        .map(|it| Expr::Apply("NOT", vec![it]));
+        match self.below(3) {
+            0 => differs,
+            1 => is_apart,
+            _ => Expr::Apply("AND", vec![differs, is_apart]),
+        }
+    }
+
     /// Matches a chain from a node that a key finds to each node. The product joins those, and other queries rarely have one.
     pub fn chain_from_key(&mut self) -> Query {
         self.variables = 0;
         let mut scope = Scope::default();
         let [key, other] = [(); 2].map(|()| self.declare(&mut scope, Type::One(Kind::Node)));
-        let number = Expr::Literal(Value::Int(self.below(self.nodes) as i64));
+        let number = self.declare(&mut scope, Type::One(Kind::Int));
+        let numbers = (0..=self.below(2)).map(|_| Value::Int(self.below(self.nodes) as i64));
+        let numbers = Expr::Literal(Value::List(numbers.collect()));
         let found = Element {
-            properties: vec![("u", number)],
+            properties: vec![("u", Expr::Variable(number))],
             ..Element::named(key)
         };
         let alone = |start| Pattern {
@@ -123,8 +166,9 @@ impl Generator {
             filter: self.maybe(40, |it| it.condition(&scope, 1)),
         };
         Query::of(vec![
+            Clause::Unwind(numbers, number),
             Clause::Match(ends),
-            Clause::With(Projection::passing([key, other])),
+            Clause::With(Projection::passing([key, other, number])),
             Clause::Match(chain),
             Clause::Return(self.projection(&scope, true).0),
         ])
