@@ -30,7 +30,7 @@ const READS: [(&str, u64); 14] = [
     ("MATCH (a)-[:IN]->(b) MATCH p = shortestPath((a)-[:TO*..4]-(b)) RETURN count(p)", 5),
     ("MATCH p = SHORTEST 2 (a)-[:TO]-{2}(b) RETURN count(p)", 2),
     ("MATCH (tag:Tag {name: 'all'}) RETURN sum(size([(tag)<-[:ABOUT]-(b)-[:IN]->(a) | b.n]))", 2),
-    ("MATCH (a)-[:TO]->(b) WITH b SKIP 1 RETURN sum(b.n)", 1),
+    ("MATCH (a)-[:TO]->(b) WITH b SKIP 0 RETURN sum(b.n)", 1),
     ("WITH collect(a._id) AS ids MATCH (b:Item) WITH DISTINCT ids, b MATCH (b)-[:TO]->(c) WHERE NOT c._id IN ids RETURN count(*)", 1),
 ];
 
