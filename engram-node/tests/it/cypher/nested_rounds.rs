@@ -36,8 +36,8 @@ const READS: [(&str, u64); 14] = [
 
 /// A hop may take a round for its lists, for their ends, for a property of each and for one of their relationships.
 const ROUNDS_PER_HOP: u64 = 4;
-/// The survey, and a page for each fragment.
-const OTHER_ROUNDS: u64 = 8;
+/// The surveys, and the pages of up to four fragments. A round for each row would be over a thousand.
+const OTHER_ROUNDS: u64 = 16;
 
 /// `here` has all data on its node, and `apart` has one partition on each of three.
 pub async fn follow_hops(here: &SpaceClient, apart: &SpaceClient) {
