@@ -31,12 +31,12 @@ const READS: [(&str, u64); 14] = [
     ("MATCH p = SHORTEST 2 (a)-[:TO]-{2}(b) RETURN count(p)", 2),
     ("MATCH (tag:Tag {name: 'all'}) RETURN sum(size([(tag)<-[:ABOUT]-(b)-[:IN]->(a) | b.n]))", 2),
     ("MATCH (a)-[:TO]->(b) WITH b SKIP 0 RETURN sum(b.n)", 1),
-    ("WITH collect(a._id) AS ids MATCH (b:Item) WITH DISTINCT ids, b MATCH (b)-[:TO]->(c) WHERE NOT c._id IN ids RETURN count(*)", 1),
+    ("WITH collect(a) AS all UNWIND all AS b MATCH (b)-[:TO]->(c) WHERE NOT c IN all RETURN count(*)", 1),
 ];
 
 /// A hop may take a round for its lists, for their ends, for a property of each and for one of their relationships.
 const ROUNDS_PER_HOP: u64 = 4;
-/// The surveys, and the pages of up to four fragments. A round for each row would be over a thousand.
+/// The surveys, and the pages of several fragments. A round for each row would be over a thousand.
 const OTHER_ROUNDS: u64 = 16;
 
 /// `here` has all data on its node, and `apart` has one partition on each of three.
