@@ -34,7 +34,7 @@ use crate::value::Types;
 /// Nodes and relationships in one `MATCH` or `MERGE`. Planning takes time quadratic in their number.
 const PATTERN_ELEMENTS_MAX: usize = 1000;
 /// A choice of more relationship types is tested on each relationship, and not passed to the store.
-const EXPANDED_TYPES_MAX: usize = 256;
+pub(super) const EXPANDED_TYPES_MAX: usize = 256;
 
 #[derive(Clone)]
 pub(super) struct Pattern {
@@ -73,7 +73,7 @@ pub(super) struct Edge {
     /// From left to right.
     direction: Direction,
     /// Any of these, or any type if there is none.
-    types: Vec<Token>,
+    pub types: Vec<Token>,
     /// Edges of one clause never share a relationship.
     clause: usize,
     /// The slots that its own conditions read. They must be bound before it is expanded.
@@ -469,7 +469,7 @@ fn group_variables(chain: &ast::Chain) -> Vec<&str> {
 }
 
 /// Collects the types of `A` or `A|B`, and returns false for any other form.
-fn collect_choice(labels: &Labels, types: &mut Vec<Token>) -> bool {
+pub(super) fn collect_choice(labels: &Labels, types: &mut Vec<Token>) -> bool {
     match labels {
         Labels::All(Name::Static(kind)) => {
             types.extend(Some(*kind).filter(|it| !types.contains(it)));

@@ -11,6 +11,7 @@ mod count_rows;
 /// Applied to each condition of a `WHERE`, before it is compiled.
 pub(super) mod filter_steps;
 mod fold_constants;
+mod narrow_types;
 mod push_filters;
 /// Applied to each subquery and `OPTIONAL MATCH`, once it is planned.
 pub(crate) mod reuse_results;
@@ -36,6 +37,7 @@ pub(super) fn rewrite_pattern<'q>(
 ) -> Result<()> {
     push_filters::apply(planner, pattern, later)?;
     fold_constants::apply(planner, pattern)?;
+    narrow_types::apply(planner, pattern)?;
     start_at_key::apply(planner, pattern)
 }
 

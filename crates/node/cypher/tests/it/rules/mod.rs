@@ -9,6 +9,7 @@ mod neighbors;
 mod paths;
 mod random;
 mod reuse;
+mod types;
 
 use std::cell::Cell;
 
