@@ -197,6 +197,11 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a:All) RETURN a.n ORDER BY a.n #order LIMIT #limit",
     "MATCH (a:All) RETURN a.n, a.mixed AS x ORDER BY x #order SKIP 1 LIMIT #limit",
     "MATCH (a) WHERE NOT a.g = 1 RETURN a.n ORDER BY a.plain #order, a.text LIMIT 5",
+    // A row that loses on the first key may still fail.
+    "MATCH (a:All) RETURN coalesce(a.g, a.text), 9 / (a.n - 650), a.n % 50 AS k ORDER BY k DESC LIMIT 5",
+    "MATCH (a:All) RETURN a.text, a.n AS n, a.n % 50 AS k ORDER BY k DESC, 9 % (n - 650) LIMIT 5",
+    "MATCH (a:All) RETURN coalesce(a.g, a.text), a.n AS n, a.g AS k ORDER BY k #order, toInteger(n) LIMIT 5",
+    "MATCH (a:All) WHERE date(a.at) #compare date('2023-12-31') RETURN date.truncate('month', a.at), count(*)",
     "MATCH (a) RETURN a.at, a.at.YEAR, a.at #compare datetime('2023-12-31T23:30Z'), min(id(a))",
     "MATCH (a) RETURN a.plain IN a.list, size(a.list), size(a.text), min(a.at), max(a.at), count(DISTINCT a.at)",
     "MATCH (a) RETURN labels(a) AS x, count(*) AS n UNION ALL MATCH (a) RETURN labels(a)[0] AS x, sum(a.n) AS n",

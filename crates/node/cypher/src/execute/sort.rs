@@ -249,22 +249,17 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
 
     /// Removes the rows that lose on the first key, so that no other value is read for them.
     fn thin(&self, executor: &Executor<'a>, items: &'v [(Slot, Expr)], batch: &mut Batch<'v>) {
-        let (Some(bound), [(key, descends), _, ..]) = (&self.bound, &self.sort.keys[..]) else {
+        let (Some(bound), [(key, descends), others @ ..]) = (&self.bound, &self.sort.keys[..])
+        else {
             return;
         };
-        let cannot_fail = |expr: &Expr| match expr {
-            Expr::Slot(_) => true,
-            Expr::Property(target, _) if let Expr::Slot(slot) = **target => {
-                batch.nodes(slot).or(batch.relationships(slot)).is_some()
-            }
-            _ => false,
-        };
-        let mut exprs = (items.iter().map(|it| &it.1)).chain(self.sort.keys.iter().map(|it| &it.0));
         let item = (items.iter()).find(|it| matches!(key, Expr::Slot(slot) if *slot == it.0));
+        let exprs = (items.iter().map(|it| &it.1)).chain(self.sort.keys.iter().map(|it| &it.0));
         // A property of a deleted entity is an error.
-        if executor.graph.buffer.is_empty()
-            && exprs.all(cannot_fail)
+        if (items.len() > 1 || !others.is_empty())
+            && executor.graph.buffer.is_empty()
             && let Some(last) = bound[0].cell()
+            && executor.fails_nowhere(exprs, items, batch)
             && let Some(cells) = executor.cells(item.map_or(key, |it| &it.1), batch)
         {
             let verdicts = cells.iter().map(|it| may_precede(it, &last, *descends));

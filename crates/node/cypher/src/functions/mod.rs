@@ -232,9 +232,12 @@ impl Function {
         self.name.starts_with("apoc.") || self.name.starts_with("gds.")
     }
 
-    /// Whether the arguments alone decide the result, so that it may be kept from one statement to the next.
-    pub fn is_constant(&self) -> bool {
-        self.source == Source::Arguments && matches!(self.kind, Kind::Scalar(_))
+    /// Whether the arguments alone decide the result within one statement, in which all clocks stand still.
+    pub(crate) fn is_stable(&self) -> bool {
+        matches!(
+            (self.source, self.kind),
+            (Source::Arguments | Source::Clock, Kind::Scalar(_))
+        )
     }
 
     /// Such as `substring(text :: STRING, start :: INTEGER, length? :: INTEGER) :: STRING`.

@@ -14,6 +14,7 @@ use crate::execute::evaluate::{calculate, compare};
 use crate::execute::lists::HASHED_LENGTH_MIN;
 use crate::functions::{Function, GraphFunction, Kind};
 use crate::plan::expression::{Case, Expr, Labels, Name, Slot, SubqueryResult};
+use crate::plan::walk::{Use, walk_expr};
 use crate::store::{NO_HANDLE, Store};
 use crate::syntax::ast::{ArithmeticOp, ComparisonOp, LogicalOp, PredicateOp, UnaryOp};
 use crate::temporal::cell_component;
@@ -47,7 +48,7 @@ impl Expr {
             Self::Coalesce(choices) => choices.iter().all(Self::has_batch_form),
             Self::Function(function, arguments) => {
                 similarity::of(function).is_some()
-                    || (function.is_constant() || is_id(function))
+                    || (function.is_stable() || is_id(function))
                         && arguments.iter().all(Self::has_batch_form)
             }
             Self::Logical(_, operands) => operands.iter().all(Self::has_batch_form),
@@ -59,6 +60,19 @@ impl Expr {
             Self::Subquery(it) => {
                 matches!(it.result, SubqueryResult::Exists | SubqueryResult::Count)
             }
+            _ => false,
+        }
+    }
+}
+
+impl Batch<'_> {
+    fn cannot_fail(&self, expr: &Expr) -> bool {
+        match expr {
+            Expr::Constant(_) | Expr::Slot(_) => true,
+            Expr::Property(target, _) if let Expr::Slot(slot) = **target => {
+                self.nodes(slot).or(self.relationships(slot)).is_some()
+            }
+            Expr::Coalesce(choices) => choices.iter().all(|it| self.cannot_fail(it)),
             _ => false,
         }
     }
@@ -135,6 +149,29 @@ impl<'a: 'v, 'v> Executor<'a> {
         })
     }
 
+    /// Whether these expressions are known to have a value in each row, once `items` are projected. It computes only
+    /// those that could fail.
+    pub(in crate::execute) fn fails_nowhere(
+        &self,
+        exprs: impl Iterator<Item = &'v Expr>,
+        items: &'v [(Slot, Expr)],
+        batch: &Batch<'v>,
+    ) -> bool {
+        exprs.filter(|it| !batch.cannot_fail(it)).all(|expr| {
+            let (mut projected, mut has_all) = (Cow::Borrowed(batch), true);
+            walk_expr(expr, &mut |it| {
+                if let Use::Read(slot) = it
+                    && let Some((_, item)) = items.iter().find(|it| it.0 == slot)
+                {
+                    let cells = self.cells(item, batch).map(Cow::into_owned);
+                    has_all &= cells.is_some();
+                    (projected.to_mut().columns).extend(cells.map(|it| (slot, Column::Cells(it))));
+                }
+            });
+            has_all && self.cells(expr, &projected).is_some()
+        })
+    }
+
     /// The value of an expression that reads no column of the batch.
     pub(super) fn invariant(&self, expr: &Expr, batch: &Batch<'v>) -> Option<Value> {
         match expr {
@@ -151,7 +188,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                     (Kind::Graph(which), [it]) => {
                         self.graph_function(which, Entity::of(it)?).ok()?
                     }
-                    _ => (function.is_constant()).then(|| self.apply(function, &values).ok())?,
+                    _ => (function.is_stable()).then(|| self.apply(function, &values).ok())?,
                 }
             }
             _ => None,
@@ -184,7 +221,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             });
         }
         let columns = function
-            .is_constant()
+            .is_stable()
             .then_some(arguments)?
             .iter()
             .map(|it| self.cells(it, batch));

@@ -85,7 +85,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             }
             return Some(());
         }
-        let (first, rest) = arguments.split_first().filter(|_| function.is_constant())?;
+        let (first, rest) = arguments.split_first().filter(|_| function.is_stable())?;
         let (mut inner, mut values) = (Texts::default(), vec![Value::Null]);
         for argument in rest {
             values.push(self.invariant(argument, batch)?);
