@@ -15,7 +15,7 @@ const GRAPH: [&str; 3] = [
 ];
 
 /// Each follows rows with the items `a`, and has so many hops.
-const READS: [(&str, u64); 14] = [
+const READS: [(&str, u64); 15] = [
     ("MATCH (a)-[:TO]->(b) WITH a, collect(b) AS all
       RETURN sum(size([b IN all WHERE (b)-[:TO]->()<-[:IN]-()]))", 3),
     ("WITH a, [(a)<-[:TO]-(b) | b] AS all UNWIND all AS b MATCH (b)<-[r:TO]-(c) RETURN sum(r.cost + c.n)", 2),
@@ -32,6 +32,8 @@ const READS: [(&str, u64); 14] = [
     ("MATCH (tag:Tag {name: 'all'}) RETURN sum(size([(tag)<-[:ABOUT]-(b)-[:IN]->(a) | b.n]))", 2),
     ("MATCH (a)-[:TO]->(b) WITH b SKIP 0 RETURN sum(b.n)", 1),
     ("WITH collect(a) AS all UNWIND all AS b MATCH (b)-[:TO]->(c) WHERE NOT c IN all RETURN count(*)", 1),
+    ("WITH collect(a) AS all CALL apoc.path.subgraphNodes(all, {relationshipFilter: 'TO', maxLevel: 3}) YIELD node
+      RETURN count(node)", 3),
 ];
 
 /// A hop may take a round for its lists, for their ends, for a property of each and for one of their relationships.

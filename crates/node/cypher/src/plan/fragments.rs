@@ -228,6 +228,8 @@ impl<'p> Finder<'p> {
         let operator = &plan[at..=at];
         match &plan[at].op {
             Op::Prefetch(prefetch) => return Some(prefetch.node),
+            // A relationship names no partition for its row.
+            Op::Ends(_) => return None,
             // Their own fragments can start in all partitions.
             Op::Apply(_) | Op::Union(_) | Op::NeighborJoin(_) if runs_once(plan, at) => {
                 return None;

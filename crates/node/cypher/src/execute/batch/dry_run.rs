@@ -63,11 +63,14 @@ impl<'a> Executor<'a> {
             }
         };
         let mut pending = Vec::from_iter(batches.into_iter().map(Cow::Borrowed));
-        for _ in 0..DRY_RUNS_MAX.get() {
+        let mut runs = 0;
+        while runs < DRY_RUNS_MAX.get() {
             part.start_guessing();
             let left = self.dry_run(operator, pending, (&interrupt, &is_over));
             let guesses = part.guesses();
             fetched.update(|it| it + guesses);
+            // A run that its guesses have ended has not finished its hop.
+            runs += usize::from(guesses < GUESSES_MAX.get());
             part.fetch_guessed()?;
             self.budget.check_interrupt()?;
             pending = left?;

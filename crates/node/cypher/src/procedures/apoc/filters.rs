@@ -43,6 +43,12 @@ impl RelationshipFilter {
         Ok(Self(steps))
     }
 
+    /// Tells the store whose neighbours will be read.
+    pub fn prefetch(&self, nodes: &[NodeId], graph: &dyn Store) -> Result<()> {
+        (self.0.iter())
+            .try_for_each(|it| graph.prefetch_relationships(nodes, it.0, it.1.as_slice()))
+    }
+
     pub fn neighbors(&self, node: NodeId, graph: &dyn Store) -> Result<Vec<Neighbor>> {
         let mut found = Vec::new();
         for (direction, kind) in &self.0 {

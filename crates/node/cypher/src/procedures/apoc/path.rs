@@ -19,6 +19,8 @@ const OPTIONS: [&str; 17] = [
 ];
 /// What the search holds for a step that it has taken.
 const STEP_BYTES: usize = 96;
+/// The nodes of one level whose relationships another node sends together.
+const PREFETCHED_STEPS_MAX: usize = 1024;
 
 pub(super) fn procedures() -> Vec<BuiltIn> {
     let from =
@@ -271,7 +273,7 @@ impl Search {
                     from: None,
                 }));
         }
-        let mut waiting = VecDeque::from_iter(0..search.steps.len());
+        let (mut waiting, mut fetched) = (VecDeque::from_iter(0..search.steps.len()), 0);
         while let Some(at) = waiting
             .pop_front()
             .filter(|_| Some(search.results.len()) != most)
@@ -281,6 +283,15 @@ impl Search {
             search.results.extend(is_result.then_some(at));
             if !goes_on || Some(level) == level_max {
                 continue;
+            }
+            if is_breadth_first && at >= fetched && context.graph().wants_prefetch() {
+                let next = search.steps[at..].iter().take(PREFETCHED_STEPS_MAX);
+                let nodes =
+                    Vec::from_iter(next.take_while(|it| it.level == level).map(|it| it.node));
+                rules
+                    .relationships_at(level)
+                    .prefetch(&nodes, context.graph())?;
+                fetched = at + nodes.len();
             }
             let first = search.steps.len();
             for neighbor in rules

@@ -28,7 +28,7 @@ const RECORD_SCAN_NODES_MAX: u64 = 8 << 10;
 /// The pages of one round once rows have left the node, since a slow reader keeps two rounds in memory.
 const STREAMED_ROUND_BYTES: usize = 2 << 20;
 /// Each page of one seed computes the earlier ones again, so after so many the statement's node takes over.
-const SEED_PAGES_MAX: usize = 8;
+const SEED_PAGES_MAX: planted::Limit = planted::limit(8, 2);
 /// A write that lists its reads needs their records anyway, so it runs no fragments, however many seeds they have.
 const LISTED_WRITE_SEEDS_MAX: planted::Limit<u64> = planted::limit(u64::MAX, 4);
 
@@ -307,7 +307,7 @@ impl<'s> Gather<'s> {
                     true => stream.pages_of_seed + usize::from(is_full),
                     false => 0,
                 };
-                if stream.pages_of_seed > SEED_PAGES_MAX {
+                if stream.pages_of_seed > SEED_PAGES_MAX.get() {
                     return Err(Halt::Declined);
                 }
                 request.after = page.next.take();
