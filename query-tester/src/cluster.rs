@@ -114,7 +114,7 @@ async fn start_nodes(directory: &std::path::Path) -> Vec<(Server, Client)> {
     });
     for number in 0..NODES {
         let free = || Some("127.0.0.1:0".to_owned());
-        let args = StartArgs {
+        let mut args = StartArgs {
             data_dir: Some(directory.join(number.to_string())),
             listen: free(),
             peer_listen: free(),
@@ -122,6 +122,8 @@ async fn start_nodes(directory: &std::path::Path) -> Vec<(Server, Client)> {
             join: nodes.first().map(|it| vec![it.0.addresses().peer.clone()]),
             ..StartArgs::default()
         };
+        // The first node always sends fragments. The others soon copy the columns of a space.
+        args.memory.copy_memory_bytes = (number == 0).then_some(0);
         let starting = Box::pin(server::start(
             args.resolve().expect("valid options"),
             seams(),

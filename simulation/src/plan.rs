@@ -82,6 +82,8 @@ pub struct NodePlan {
     pub rest_after: Duration,
     /// Bytes of snapshots and tables that a node sends in a second.
     pub transfer_rate: u64,
+    /// Whether a node may copy the columns of other nodes.
+    pub copies: bool,
     /// Nodes are in so many zones, in turn.
     pub zones: usize,
 }

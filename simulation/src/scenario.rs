@@ -44,6 +44,11 @@ pub const ALL: &[Scenario] = &[
         run: commits::run,
     },
     Scenario {
+        name: "copies",
+        bugs: &["copy-"],
+        run: fragments::run_on_copies,
+    },
+    Scenario {
         name: "costs",
         bugs: &["get-reads-twice"],
         run: |_| crate::scale::costs::changes_of_get(),

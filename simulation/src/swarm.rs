@@ -381,6 +381,7 @@ fn draw_disk(rng: &mut StdRng) -> DiskPlan {
 /// with nodes that are away that they find their replicas elsewhere when they come back.
 fn draw_options(rng: &mut StdRng) -> NodePlan {
     NodePlan {
+        copies: true,
         snapshot_every: *[20, 50, 100, 400].choose(rng).unwrap_or(&50),
         keep: *[2, 10, 50].choose(rng).unwrap_or(&10),
         small_snapshot: 1 << 20,

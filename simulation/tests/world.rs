@@ -52,6 +52,7 @@ fn plan(seed: u64, faults: Vec<(u64, Fault)>) -> Plan {
             small_snapshot: 1 << 20,
             kept_snapshot: u64::MAX,
             transfer_rate: 128 << 20,
+            copies: true,
             zones: 1,
         },
         clock_offsets: vec![0, 40, -70],

@@ -67,7 +67,8 @@ pub use history::{
 };
 pub(crate) use history::{loaded_changes, loaded_undo};
 pub use indexes::columns::{
-    CellOrder, ColumnView, EdgeSample, JoinedColumns, Name, PendingColumns,
+    CellOrder, ColumnCopy, ColumnView, CopyBuilder, CopyLayout, CopyMark, CopySource, EdgeSample,
+    JoinedColumns, Name, PendingColumns,
 };
 pub use indexes::declared;
 pub use indexes::graph::GraphJob;

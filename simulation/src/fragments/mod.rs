@@ -1,4 +1,5 @@
 //! Statements that run where the data is (ADR 0065), on partitions with one replica each, whose nodes fail.
+//! The scenario `copies` has the same client, and nodes that copy each other's columns (ADR 0079).
 //!
 //! What must hold: each read of `reads.cypher` gives the rows, their order and the error that one partition gives, also
 //! after nodes were forgotten and have come back. And beside transfers, a sum over all partitions sees none by half.
@@ -28,6 +29,26 @@ const SIZES: [i64; 2] = [45, 270];
 /// It runs before and after writes to its far ends, of which the partitions keep mirrors.
 const FAR_ENDS: &str =
     "MATCH (a:Item) OPTIONAL MATCH (a)-[:JUMP|NEXT]->(b) RETURN a.n, b.n, b.round, b:Even";
+
+/// No topic is forgotten, so its relationships keep their ends.
+const SAME_TOPIC: &str = "MATCH (b:Item)-[:ABOUT]->(t) WHERE b.n < 14
+    OPTIONAL MATCH (t)<-[:ABOUT]-(a) RETURN b.n, sum(a.n)";
+
+/// Reads, each with a write that is too small to bring a new base, so that copies have to follow it.
+const FOLLOWED: [(&str, &str); 3] = [
+    (
+        SAME_TOPIC,
+        "MATCH (a:Item {n: 12 + ROUND % 30}), (t:Topic {name: 'topic1'}) MERGE (a)-[:ABOUT]->(t)",
+    ),
+    (
+        SAME_TOPIC,
+        "MATCH (:Item {n: 12 + ROUND % 30})-[r:ABOUT]->() DELETE r",
+    ),
+    (
+        "MATCH (a:Item {mark: ROUND}) RETURN a.n",
+        "MATCH (a:Item) WHERE 30 <= a.n < 34 SET a.mark = ROUND",
+    ),
+];
 
 const TRANSFER: &str = "MATCH (a:Item {_id: $from}), (b:Item {_id: $to})
     SET a.balance = coalesce(a.balance, 0) - 1, b.balance = coalesce(b.balance, 0) + 1";
@@ -237,6 +258,13 @@ impl Layouts {
             self.compare(FAR_ENDS).await?;
             self.compare("MATCH (:Item)-[r]->(:Item) RETURN type(r), count(r)")
                 .await?;
+            for texts in FOLLOWED {
+                let [read, write] =
+                    [texts.0, texts.1].map(|it| it.replace("ROUND", &round.to_string()));
+                self.compare(&read).await?;
+                self.write(&write).await?;
+                self.compare(&read).await?;
+            }
         }
         for race in OVERTAKEN {
             self.commit_after(race).await?;
@@ -251,9 +279,23 @@ impl Layouts {
 }
 
 pub fn run(seed: u64) -> Vec<String> {
+    play(seed, false)
+}
+
+pub fn run_on_copies(seed: u64) -> Vec<String> {
+    let mut violations = play(seed, true);
+    let counts = crate::thread::probes().counts();
+    let has_copied = counts
+        .iter()
+        .any(|it| it.0 == "engram_query_reads_on_copies_total");
+    violations.extend((!has_copied).then(|| "no read ran on copies".to_owned()));
+    violations
+}
+
+fn play(seed: u64, copies: bool) -> Vec<String> {
     let spaces = [(WHOLE, 1), (PARTS, 2 + (seed % 4) as u32)];
     let mut plan = scenario::plan(seed, &spaces, scenario::draw_fault);
-    plan.spaces[1].replicas = 1;
+    (plan.spaces[1].replicas, plan.options.copies) = (1, copies);
     scenario::play(&plan, |world, healing| {
         let context = world.client(0);
         let client = context.client.with_deadline(CALL_LIMIT);
@@ -274,5 +316,10 @@ mod tests {
     #[test]
     fn several_partitions_give_the_rows_of_one() {
         assert_eq!(scenario::violations(run, 2), [""; 0]);
+    }
+
+    #[test]
+    fn copies_give_the_rows_of_one_partition() {
+        assert_eq!(scenario::violations(run_on_copies, 1), [""; 0]);
     }
 }

@@ -180,6 +180,8 @@ fn plan(nodes: usize) -> Plan {
             replace_after: PHASE_LIMIT,
             // Idle traffic must be the same in every phase.
             rest_after: PHASE_LIMIT,
+            // A call must cost the same however many came before it.
+            copies: false,
             zones: 1,
             ..drawn.options
         },

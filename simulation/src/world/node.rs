@@ -117,6 +117,8 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         Host(0) => Vec::new(),
         _ => others.map(|other| address(other, PEER_PORT)).collect(),
     };
+    let mut memory = engram_cluster::memory::MemoryOptions::default();
+    memory.copy_memory_bytes = (!options.copies).then_some(0);
     Config {
         data_dir: format!("/node-{}", host.0).into(),
         listen: address(host, CLIENT_PORT),
@@ -141,7 +143,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
             false => LogMarks::Lazy,
         },
         index_tail_max: INDEX_TAIL_MAX_DEFAULT,
-        memory: Default::default(),
+        memory,
         limits: Limits::default(),
         connections: engram_cluster::config::ConnectionLimits::default(),
         bolt: None,

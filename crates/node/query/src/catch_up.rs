@@ -144,7 +144,7 @@ impl CatchUp {
             )),
             Some(_) => Some(Vec::new()),
             // Only a scan is worth the columns.
-            None => store.begin_statement(false).map(|()| None)?,
+            None => store.begin_statement(false, false).map(|()| None)?,
         };
         let interrupt = || link.check_interrupt();
         let grant = Grant::new(&link.call.account);

@@ -162,6 +162,7 @@ impl RowSink for Delivery<'_> {
             self.check_one_moment(is_first)?;
         }
         if is_first {
+            store.check_copies_suffice()?;
             self.begin()?;
         }
         self.keep_open()?;

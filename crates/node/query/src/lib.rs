@@ -106,6 +106,7 @@ struct Queries {
     streams: places::Places,
     workers: store::Workers,
     mirrors: store::Mirrors,
+    copies: store::Copies,
     turns: turns::Turns,
     transactions: transactions::Registry,
     /// Random. The tags of the parallel relationships that this node creates come from it.
@@ -128,6 +129,7 @@ impl Queries {
             indexes: indexes::Indexes::new(memory),
             streams: places::Places::for_streams(pool.bytes_max()),
             mirrors: store::Mirrors::new(pool.bytes_max()),
+            copies: store::Copies::new(memory.copy_bytes()),
             memory: Arc::new(pool),
             reruns: memory::Reruns::default(),
             processors: processors::Processors::default(),

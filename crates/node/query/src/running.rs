@@ -31,6 +31,8 @@ pub struct Running {
     /// For the executor's buffers and the transaction's writes.
     memory: Grant,
     pub may_write: bool,
+    /// Whether it is expected only to read, so that copies of columns have about all that it needs.
+    pub may_copy: bool,
     /// Whether its client has seen the result of a statement.
     pub has_answered: bool,
     /// All its statements change the schema, and the cluster has holds.
@@ -67,6 +69,7 @@ impl Running {
             transaction: Transaction::new(),
             memory: Grant::new(&link.call.account),
             may_write,
+            may_copy: !may_write,
             has_answered: false,
             can_catch_up: true,
             could_be_cut: false,
@@ -186,12 +189,26 @@ impl Running {
         statement: &Statement,
         batches: Batches,
     ) -> Result<R, Error> {
+        let mut outcome = self.attempt(statement, batches);
+        self.store.allow_giving_up(false);
+        if self.store.check_copies_suffice().is_err() {
+            (self.store, self.transaction) = (self.store.renewed(), Transaction::new());
+            self.may_copy = false;
+            outcome = self.attempt(statement, batches);
+        } else if self.may_copy {
+            self.store.weigh_copies();
+        }
+        outcome
+    }
+
+    fn attempt<R: Reply>(&mut self, statement: &Statement, batches: Batches) -> Result<R, Error> {
         self.can_catch_up &= statement.prepared.changes_schema();
         if self.can_catch_up && statement.creates_constraint() {
             follow_changes(&self.store)?;
         }
-        self.store
-            .begin_statement(statement.prepared.commits_batches())?;
+        (self.store).begin_statement(statement.prepared.commits_batches(), self.may_copy)?;
+        // A commit has to check the reads of the earlier statements.
+        (self.store).allow_giving_up(!self.may_write || !self.has_answered);
         let (store, link) = (&self.store, &self.store.link);
         let entropy = RefCell::new(None);
         let random = || {

@@ -132,7 +132,10 @@ impl SessionTransaction {
                     let space = Box::pin(space).await?;
                     let turn = services.contend(&space, (opening, &statement.prepared), deadline);
                     contender = Some(turn.await);
-                    Purpose::WritesIfPossible
+                    match is_lone && !statement.prepared.writes() {
+                        true => Purpose::ProbablyReads,
+                        false => Purpose::WritesIfPossible,
+                    }
                 };
                 // A further statement can conflict on an excerpt, which a transaction that only reads must not, unless it
                 // would fail otherwise.

@@ -17,9 +17,11 @@ use engram_core::types::{Decay, HashSlot, Sequence};
 use engram_cypher::Error;
 use engram_pack::Pack;
 use futures::future::try_join_all;
+use parking_lot::Mutex;
 
 use super::link::Link;
 use super::point::Fetched;
+use super::store::SpaceCopies;
 
 pub struct Snapshot {
     pub space: SpaceRecord,
@@ -30,6 +32,8 @@ pub struct Snapshot {
     unsettled: OnceLock<Vec<WriteKeys>>,
     /// Whether it was opened with [`Settle::WithSurvey`], by a statement that only reads.
     pub settles_early: bool,
+    /// Those that the node had before the parts were pinned.
+    pub copies: Mutex<SpaceCopies>,
 }
 
 pub struct Part {
@@ -71,6 +75,7 @@ impl Snapshot {
             }
             return Ok(snapshot);
         }
+        let copies = link.queries().copies.of(&space);
         let is_strict = matches!(link.call.freshness, Freshness::Linearizable);
         let is_exempt = space.as_of.is_some() || matches!(link.call.freshness, Freshness::Stale);
         let is_joint = is_strict && !is_exempt && space.partitions.len() > 1;
@@ -113,6 +118,7 @@ impl Snapshot {
             positions,
             unsettled: unsettled.map(OnceLock::from).unwrap_or_default(),
             settles_early: settle == Settle::WithSurvey,
+            copies: Mutex::new(copies),
         })
     }
 
@@ -223,6 +229,7 @@ impl Snapshot {
             positions: Positions::default(),
             unsettled: OnceLock::from(Vec::new()),
             settles_early: false,
+            copies: Mutex::default(),
         }
     }
 
@@ -239,6 +246,7 @@ impl Snapshot {
             positions: Positions::default(),
             unsettled: OnceLock::from(Vec::new()),
             settles_early: false,
+            copies: Mutex::default(),
         }
     }
 
@@ -262,6 +270,7 @@ impl Snapshot {
             }],
             unsettled: OnceLock::from(Vec::new()),
             settles_early: false,
+            copies: Mutex::default(),
         }
     }
 

@@ -65,6 +65,8 @@ pub enum Purpose {
     Writes,
     /// In the past, it can only read.
     WritesIfPossible,
+    /// As `WritesIfPossible`, but the caller expects a single statement, which reads.
+    ProbablyReads,
     /// The caller gives it no statement that writes.
     Reads,
     /// As `Reads`, and the caller expects a single statement.
@@ -140,7 +142,7 @@ impl QueryRoom {
             let space = self.base.space_for(&name, freshness, deadline).await?;
             let may_write = match purpose {
                 Purpose::Writes => true,
-                Purpose::WritesIfPossible => space.as_of.is_none(),
+                Purpose::WritesIfPossible | Purpose::ProbablyReads => space.as_of.is_none(),
                 Purpose::Reads | Purpose::ReadsOnce => false,
             };
             if let Some(statement) = lone
@@ -153,7 +155,9 @@ impl QueryRoom {
                 Purpose::Reads => Settle::Cut,
                 _ => Settle::Now,
             };
-            Running::open(&link, space, may_write, settle).await
+            let mut running = Running::open(&link, space, may_write, settle).await?;
+            running.may_copy |= matches!(purpose, Purpose::ProbablyReads);
+            Ok(running)
         });
         let running = Some(Box::pin(running).await?);
         let seams = self.base.seams();

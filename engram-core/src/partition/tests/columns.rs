@@ -1,5 +1,6 @@
 //! The columns answer as the records of their snapshot do, and are kept up without reading all records again.
 
+mod copies;
 mod upkeep;
 
 use std::collections::BTreeMap;
@@ -172,7 +173,10 @@ impl Views {
 
     /// Returns the number of nodes, or `None` if the view has no columns.
     fn check(&self) -> Option<usize> {
-        let columns = self.tested.columns().unwrap()?;
+        Some(self.check_columns(self.tested.columns().unwrap()?))
+    }
+
+    fn check_columns(&self, columns: &ColumnView) -> usize {
         assert!(self.records.columns().unwrap().is_none());
         let hashes = find(&self.records, Lookup::default());
         // Each replica repeats the reads of a commit on its records.
@@ -214,7 +218,7 @@ impl Views {
         for heading in HEADINGS {
             self.check_edges(columns, &nodes, heading);
         }
-        Some(nodes.len())
+        nodes.len()
     }
 
     fn check_labels(&self, columns: &ColumnView, nodes: &Nodes, labels: &[&str]) {

@@ -101,6 +101,14 @@ impl SchemaRecord {
 }
 
 impl GraphView {
+    /// As in [`SchemaAnswer`]. `None` if there is no such schema.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn schema_digest(&self, hash: MemoryHash) -> Result<Option<u128>, StorageError> {
+        Ok(self.schema(hash)?.map(|it| it.digest()))
+    }
+
     /// The record with the hash of a schema, unless it has expired.
     pub(in crate::partition) fn schema(
         &self,

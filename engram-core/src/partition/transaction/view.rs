@@ -6,7 +6,9 @@ use super::hidden::Hidden;
 use crate::checkpoint::Health;
 use crate::partition::changes::{ChangePin, ChangeTracker};
 use crate::partition::indexes::attributes::{Attributes, Row};
-use crate::partition::indexes::columns::{ColumnView, Name, PendingColumns, PinnedColumns, Source};
+use crate::partition::indexes::columns::{
+    ColumnView, CopySource, Name, PendingColumns, PinnedColumns, Source,
+};
 use crate::partition::indexes::declared::PinnedDeclared;
 use crate::partition::overlay::{Overlay, OverlayView};
 use crate::partition::{Locks, Partition, PartitionView, Published};
@@ -150,6 +152,19 @@ impl GraphView {
         Ok(columns.map(|it| self.columns.get_or_init(|| it)))
     }
 
+    /// May block. `None` in a scope, and without columns. `draw` gives random bits.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn copy_source(
+        &self,
+        draw: impl FnOnce() -> u64,
+    ) -> Result<Option<CopySource<'_>>, StorageError> {
+        let columns = self.columns()?.filter(|_| self.scope.is_none());
+        Ok(columns
+            .and_then(|it| (self.pinned).copy_source((it, &self.view, &self.attributes), draw)))
+    }
+
     /// The columns that this view lacks, if a later view will have them.
     #[must_use]
     pub fn pending_columns(&self) -> Option<PendingColumns> {
@@ -167,6 +182,12 @@ impl GraphView {
                 lookup.labels.iter().map(|label| it.name(label)).collect(),
             )
         }))
+    }
+
+    /// Whether properties named `_id` were announced.
+    #[must_use]
+    pub fn has_id_properties(&self) -> bool {
+        self.has_id_properties
     }
 
     /// The id of a memory, without reading its record.

@@ -27,20 +27,27 @@ struct Cluster {
 }
 
 impl Cluster {
+    /// Without copies of columns, so that its reads run as fragments.
     async fn start() -> Self {
+        Self::with_copy_memory(0).await
+    }
+
+    async fn with_copy_memory(bytes: usize) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let file = directory.path().join("tokens");
         std::fs::write(&file, tokens::line("root", Role::Admin, ROOT_TOKEN)).expect("written");
         let file = file.to_str().expect("UTF-8");
         let clock = os::seams(RocksOptions::default()).clock;
         let binary = Path::new(env!("CARGO_BIN_EXE_engram"));
-        let memory = (128 << 20).to_string();
+        let [memory, copies] = [128 << 20, bytes].map(|it| it.to_string());
         let options = [
             "--insecure",
             "--token-file",
             file,
             "--memory-limit-bytes",
             &memory,
+            "--copy-memory-bytes",
+            &copies,
         ];
         let nodes = LocalCluster::new(binary, directory.path(), NODES, Fate::Bound, clock.clone());
         let mut nodes = nodes.with_options(&options);
@@ -421,6 +428,32 @@ async fn rounds_of_nested_operators_follow_hops() {
     let apart = create(&cluster.root, "apart", 3, 1).await;
     super::nested_rounds::follow_hops(&here, &apart).await;
     assert_eq!(cluster.declined().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repeated_reads_run_on_copies() {
+    use super::copied_columns::{
+        copies_follow_writes_expiry_and_branches, what_copies_lack_comes_from_the_partitions,
+    };
+
+    let cluster = Cluster::with_copy_memory(16 << 20).await;
+    for (name, partitions, replicas) in [
+        ("here", 1, 3),
+        ("four", 4, 1),
+        ("whole", 1, 3),
+        ("three", 3, 1),
+    ] {
+        create(&cluster.root, name, partitions, replicas).await;
+    }
+    let door = |name: &str| cluster.doors(name, ROOT_TOKEN).remove(0);
+    let reads = async || cluster.metric("engram_query_reads_on_copies_total").await[0];
+    let open = |suffix: &str| ["here", "four"].map(|it| door(&format!("{it}{suffix}")));
+    Box::pin(copies_follow_writes_expiry_and_branches(open, &reads)).await;
+    Box::pin(what_copies_lack_comes_from_the_partitions(
+        &["whole", "three"].map(door),
+        &reads,
+    ))
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

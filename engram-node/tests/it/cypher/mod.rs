@@ -10,6 +10,7 @@ mod columns;
 mod commands;
 mod conflicts;
 mod constraints;
+mod copied_columns;
 mod copies;
 mod cuts;
 mod direct_import;

@@ -5,7 +5,7 @@ use engram_client::{Query, SpaceClient, types as v1};
 use super::support::Ask as _;
 
 const GRAPH: &str = include_str!("../../../../simulation/src/fragments/graph.cypher");
-const READS: &str = include_str!("../../../../simulation/src/fragments/reads.cypher");
+pub const READS: &str = include_str!("../../../../simulation/src/fragments/reads.cypher");
 /// A scan of all items is not short, and one of the even ones is.
 const ITEMS: i64 = 300;
 

@@ -148,6 +148,21 @@ pub const REGISTRY: &[Bug] = &[
         "commits: no serial order explains the answers",
     ),
     bug(
+        "copy-keeps-removed-edges",
+        "a copy of another node's columns keeps the edges that were removed there",
+        "copies: rows differ from those of one partition",
+    ),
+    bug(
+        "copy-lists-ignore-changes",
+        "the joint lists of incoming edges serve nodes that have gained or lost one",
+        "copies: rows differ from those of one partition",
+    ),
+    bug(
+        "copy-lookup-ignores-changes",
+        "a lookup in a copy misses the nodes that have changed since its last one",
+        "copies: rows differ from those of one partition",
+    ),
+    bug(
         "corrupt-tail-taken-for-torn",
         "a last log record that fails its checksum counts as one that was never written whole",
         "one log: damage is an error, and never a shorter log",

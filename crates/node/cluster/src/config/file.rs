@@ -35,6 +35,7 @@ pub(super) struct FileConfig {
     pub index_tail_max: Option<u32>,
     pub memory_limit_bytes: Option<u64>,
     pub store_memory_bytes: Option<u64>,
+    pub copy_memory_bytes: Option<u64>,
     pub model_dir: Option<PathBuf>,
     pub model_cache_dir: Option<PathBuf>,
     pub embed_threads: Option<NonZeroU16>,

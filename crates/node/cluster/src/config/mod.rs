@@ -421,6 +421,7 @@ impl StartArgs {
             memory: MemoryOptions {
                 memory_limit_bytes: self.memory.memory_limit_bytes.or(file.memory_limit_bytes),
                 store_memory_bytes: self.memory.store_memory_bytes.or(file.store_memory_bytes),
+                copy_memory_bytes: self.memory.copy_memory_bytes.or(file.copy_memory_bytes),
             },
             limits: self.limits.over(&file.limits),
             connections: ConnectionLimits {

@@ -19,6 +19,9 @@ const STORE_BYTES_MIN: u64 = 16 << 20;
 const RESERVE_BYTES_BASE: u64 = 192 << 20;
 /// What the rows of a bulk load may take when the limit is unknown, in bytes.
 const LOAD_BYTES_DEFAULT: u64 = 12 << 30;
+/// Unless an option is set, copies take this share of the memory for data, or so many bytes when the limit is unknown.
+const COPY_SHARE: u64 = 8;
+const COPY_BYTES_DEFAULT: u64 = 1 << 30;
 
 /// The memory options of a node. In the configuration file they are top-level keys.
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,6 +35,10 @@ pub struct MemoryOptions {
     /// most 896 MiB]
     #[arg(long, env = "ENGRAM_STORE_MEMORY_BYTES", value_name = "BYTES")]
     pub store_memory_bytes: Option<u64>,
+    /// Memory for copies of other nodes' columns, which speed up Cypher; 0 keeps none. [default: an
+    /// eighth of the memory for data]
+    #[arg(long, env = "ENGRAM_COPY_MEMORY_BYTES", value_name = "BYTES")]
+    pub copy_memory_bytes: Option<u64>,
 }
 
 /// A node's memory, divided. All in bytes.
@@ -41,6 +48,7 @@ pub struct MemoryBudget {
     /// `None` if the limit is unknown.
     data: Option<u64>,
     files: Option<u64>,
+    copies: u64,
 }
 
 impl MemoryOptions {
@@ -62,11 +70,14 @@ impl MemoryOptions {
                 STORE_BYTES_MIN,
             )
         })
-        .or_else(|| {
-            let (store, limit) = (self.store_memory_bytes?, self.memory_limit_bytes?);
-            let reason = format!("it must be at most half of the memory limit of {limit} bytes");
-            (store > limit / 2).then_some(("--store-memory-bytes", store, reason))
-        })
+        .or_else(|| self.above_half("--store-memory-bytes", self.store_memory_bytes?))
+        .or_else(|| self.above_half("--copy-memory-bytes", self.copy_memory_bytes?))
+    }
+
+    fn above_half(&self, option: &'static str, value: u64) -> Option<(&'static str, u64, String)> {
+        let limit = self.memory_limit_bytes?;
+        let reason = format!("it must be at most half of the memory limit of {limit} bytes");
+        (value > limit / 2).then_some((option, value, reason))
     }
 
     #[must_use]
@@ -81,7 +92,13 @@ impl MemoryOptions {
             (limit - reserve).saturating_sub(store)
         });
         let files = limit.map(|limit| (limit - limit / 16).saturating_sub(store));
-        MemoryBudget { store, data, files }
+        let copies = self.copy_memory_bytes.or(data.map(|it| it / COPY_SHARE));
+        MemoryBudget {
+            store,
+            data,
+            files,
+            copies: copies.unwrap_or(COPY_BYTES_DEFAULT),
+        }
     }
 }
 
@@ -96,6 +113,12 @@ impl MemoryBudget {
     #[must_use]
     pub fn data_bytes(&self) -> Option<u64> {
         self.data
+    }
+
+    /// For the copies of other nodes' columns.
+    #[must_use]
+    pub fn copy_bytes(&self) -> u64 {
+        self.copies
     }
 
     /// The most that the page cache can hold of the indexes' files; `None` if there is no limit.
@@ -121,6 +144,7 @@ mod tests {
         MemoryOptions {
             memory_limit_bytes: limit,
             store_memory_bytes: store,
+            copy_memory_bytes: None,
         }
     }
 

@@ -147,10 +147,7 @@ impl EngineStore {
             failure.take().map_or(Ok(()), Err)?;
             answers.push((part, answer));
         }
-        for (part, answer) in remote
-            .into_iter()
-            .zip(snapshot.ask_each(&self.link, questions)?)
-        {
+        for (part, answer) in remote.into_iter().zip(self.ask_each(questions)?) {
             let GraphAnswer::Declared(answer) = answer else {
                 return Err(self.unfit());
             };

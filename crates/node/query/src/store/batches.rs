@@ -82,6 +82,9 @@ impl Columns for EngineStore {
             return None;
         }
         self.observe_batch(Kind::Node, nodes);
+        if nodes.len() >= KEPT_EMBEDDINGS_MIN {
+            self.expect_many_rounds();
+        }
         let mut by_part = vec![Vec::new(); direct.view.parts().len()];
         for (at, node) in nodes.iter().enumerate().filter(|it| *it.1 != NO_HANDLE) {
             let (part, _, vertex) = direct.view.locate(*node);
@@ -128,10 +131,9 @@ impl Columns for EngineStore {
     fn have_label(&self, nodes: &[u32], label: Token) -> Vec<bool> {
         self.observe_batch(Kind::Label(label), nodes);
         let (view, name) = (&self.lent().view, self.name_in(self.lent(), label));
-        match view.parts() {
-            _ if view.is_universal(&name) => nodes.iter().map(|it| *it != NO_HANDLE).collect(),
-            [only] => only.have_label(nodes, name[0]),
-            _ => nodes.iter().map(|it| view.has_label(*it, &name)).collect(),
+        match view.is_universal(&name) {
+            true => nodes.iter().map(|it| *it != NO_HANDLE).collect(),
+            false => view.have_label(nodes, &name),
         }
     }
 
@@ -144,34 +146,16 @@ impl Columns for EngineStore {
         found: &mut Expansion,
     ) -> usize {
         let (view, types) = (&self.lent().view, self.names_in(self.lent(), way.types));
-        let (edges, ends, mut next) = (&mut found.relationships, &mut found.nodes, first);
-        if let ([heading], [only]) = (headings(way.direction), view.parts()) {
-            next = only.expand(
-                (nodes, next),
-                (*heading, &types),
-                enough,
-                [&mut found.origins, edges],
-            );
-            let new = edges[ends.len()..].iter();
-            ends.extend(new.map(|it| only.other_end(*it, *heading)));
-        }
-        while next < nodes.len() && edges.len() < enough {
-            let node = nodes[next];
-            for (turn, &heading) in headings(way.direction).iter().enumerate() {
-                let start = edges.len();
-                view.edges((node, heading), &types, [edges, ends]);
-                // The first heading has found the loops. They are adjacent.
-                if turn > 0
-                    && let Some(at) = (start..ends.len()).find(|it| ends[*it] == node)
-                {
-                    let loops = at..at + ends[at..].partition_point(|it| *it == node);
-                    edges.drain(loops.clone());
-                    ends.drain(loops);
-                }
-            }
-            found.origins.resize(edges.len(), next as u32);
-            next += 1;
-        }
+        let next = view.expand(
+            (nodes, first),
+            (headings(way.direction), &types),
+            enough,
+            [
+                &mut found.origins,
+                &mut found.relationships,
+                &mut found.nodes,
+            ],
+        );
         self.observe_expansions(&nodes[first..next], way);
         next
     }
@@ -239,12 +223,11 @@ impl Columns for EngineStore {
 
     fn degree_bounds(&self, nodes: &[u32], way: Way<'_>) -> Vec<u32> {
         let (view, types) = (&self.lent().view, self.names_in(self.lent(), way.types));
-        let bound = |node: &u32| {
-            (headings(way.direction).iter())
-                .map(|it| view.degree_bound((*node, *it), &types))
-                .sum::<u32>()
-        };
-        nodes.iter().map(bound).collect()
+        let bounds =
+            (headings(way.direction).iter()).map(|it| view.degree_bounds(nodes, *it, &types));
+        let add =
+            |all: Vec<u32>, more| all.iter().zip(more).map(|(a, b): (_, u32)| a + b).collect();
+        bounds.reduce(add).unwrap_or_default()
     }
 
     fn count_relationships(&self, types: &[Token], labels: &[Token]) -> Option<u64> {

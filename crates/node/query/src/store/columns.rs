@@ -1,6 +1,6 @@
 //! Reads from the engine's columns.
 //!
-//! Where all partitions are on this node, handles are positions in their columns, and the executor reads in batches.
+//! Where this node has all partitions, or copies of their columns, handles are positions in their columns, and the executor reads in batches.
 //! Otherwise a handle leads to a hash, and that to the columns of its partition if this node has them.
 
 use std::cell::{Ref, RefCell, RefMut};
@@ -21,6 +21,7 @@ use super::caches::{
 };
 use super::observed::Read;
 use super::pair_filter::PairFilters;
+use super::pushdown::Copied;
 use super::relationships::headings;
 
 /// The columns whose positions are the handles of a transaction.
@@ -31,7 +32,7 @@ pub struct Direct {
     names: RefCell<Vec<Name>>,
     /// Buffers for one call.
     list: RefCell<Vec<Name>>,
-    edges: RefCell<[Vec<u32>; 2]>,
+    edges: RefCell<[Vec<u32>; 3]>,
 }
 
 impl Direct {
@@ -82,14 +83,15 @@ impl EngineStore {
         outcome.map(|()| columns.ok())
     }
 
-    /// `None` unless this node has the columns of every part.
-    pub(super) fn joined_columns(&self) -> Result<Option<JoinedColumns>> {
+    /// `None` unless this node has the columns of every part, or a copy.
+    pub(super) fn joined_columns(&self, copied: Option<&Copied>) -> Result<Option<JoinedColumns>> {
         let first_slots =
             Vec::from_iter(self.snapshot().parts.iter().map(|it| it.place.slots.start));
         let mut parts = Vec::with_capacity(first_slots.len());
         // Asking for missing columns has them built, so every part is asked.
         for part in 0..first_slots.len() {
-            parts.extend(self.columns_of(part)?.as_deref().cloned());
+            let own = self.columns_of(part)?.as_deref().cloned();
+            parts.extend(own.or_else(|| copied?.view(self, part)));
         }
         Ok((parts.len() == first_slots.len())
             .then(|| JoinedColumns::new(parts, first_slots))
@@ -259,8 +261,9 @@ impl EngineStore {
         found: &mut Vec<Neighbor>,
     ) {
         let (view, types) = (&direct.view, self.names_in(direct, way.types));
-        let [edges, others] = &mut *direct.edges.borrow_mut();
+        let [origins, edges, others] = &mut *direct.edges.borrow_mut();
         for (turn, &heading) in headings(way.direction).iter().enumerate() {
+            origins.clear();
             edges.clear();
             others.clear();
             if let Some(other) = other {
@@ -273,7 +276,12 @@ impl EngineStore {
                 view.edges_between(ends.map(|it| it.0 as u32), &types, edges);
                 others.resize(edges.len(), other.0 as u32);
             } else {
-                view.edges((node.0 as u32, heading), &types, [edges, others]);
+                view.expand(
+                    (&[node.0 as u32], 0),
+                    (&[heading], &types),
+                    usize::MAX,
+                    [origins, edges, others],
+                );
                 self.observe_edges((node, heading), way.types, edges.len());
             }
             let neighbors = edges.iter().zip(&*others).map(|(&edge, &other)| Neighbor {

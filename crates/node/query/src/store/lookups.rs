@@ -79,16 +79,21 @@ fn integer_range(test: &ValueTest) -> Option<(i64, i64)> {
     end(low, i64::MIN).zip(end(high, i64::MAX))
 }
 
-/// Whether the index would find a value.
 #[inline]
-pub fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
-    let order = |other: &Stored| match (cell, other.view()) {
+pub fn compare(cell: Cell<'_>, other: &Stored) -> Option<Ordering> {
+    match (cell, other.view()) {
         (Cell::Text(it), ValueRef::Text(other)) => Some(it.cmp(other.as_bytes())),
         (Cell::Integer(it), other) => ValueRef::Number(Number::Integer(it.into())).compare(other),
         (Cell::Float(it), other) => ValueRef::Number(Number::Float(it)).compare(other),
         (Cell::Boolean(it), other) => ValueRef::Boolean(it).compare(other),
         _ => None,
-    };
+    }
+}
+
+/// Whether the index would find a value.
+#[inline]
+pub fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
+    let order = |other: &Stored| compare(cell, other);
     match (cell, test) {
         (Cell::Null, _) => false,
         (_, ValueTest::Exists) => true,

@@ -52,8 +52,10 @@ use self::columns::Direct;
 use self::decoded::Decoded;
 pub use self::estimates::SharedSamples;
 use self::observed::{Observed, Read};
-use self::pushdown::Pushdown;
-pub use self::pushdown::{KIND as PUSHDOWN, Mirrors, Workers, serve as serve_pushdown};
+use self::pushdown::{Copied, Pushdown};
+pub use self::pushdown::{
+    Copies, KIND as PUSHDOWN, Mirrors, SpaceCopies, Workers, serve as serve_pushdown,
+};
 pub use self::regions::Region;
 pub use self::schemas::SharedSchemas;
 use super::link::Link;
@@ -82,6 +84,8 @@ pub struct EngineStore {
     /// That of the snapshot, with what the transaction has moved.
     numbering: RefCell<Arc<Numbering>>,
     direct: Option<Direct>,
+    /// Set if some of those columns are copies.
+    copied: Option<Copied>,
     decoded: RefCell<Decoded>,
     has_begun: bool,
     handles: RefCell<Handles>,
@@ -109,6 +113,7 @@ impl EngineStore {
             numbering: RefCell::new(Arc::clone(&snapshot.space.extensions.numbering)),
             snapshot: RefCell::new(snapshot),
             direct: None,
+            copied: None,
             decoded: RefCell::default(),
             has_begun: false,
             batch_reads: RefCell::default(),
@@ -128,15 +133,34 @@ impl EngineStore {
 
     /// May block. To be called before each statement; the first call decides what handles are. Positions last for one
     /// snapshot, so they do not serve a statement that `moves` to later ones.
-    pub(crate) fn begin_statement(&mut self, moves: bool) -> Result<()> {
+    pub(crate) fn begin_statement(&mut self, moves: bool, may_copy: bool) -> Result<()> {
         self.begin_pushdown(moves);
-        if !std::mem::replace(&mut self.has_begun, true)
-            && !moves
-            && let Some(view) = self.joined_columns()?
-        {
-            self.use_positions(Arc::new(view));
+        if !std::mem::replace(&mut self.has_begun, true) && !moves {
+            let copied = may_copy
+                .then(|| self.current_copies())
+                .transpose()?
+                .flatten();
+            if let Some(view) = self.joined_columns(copied.as_ref())? {
+                self.use_positions(Arc::new(view));
+                if copied.is_some() {
+                    metrics::counter!("engram_query_reads_on_copies_total").increment(1);
+                    (self.copied, self.pushdown.is_on) = (copied, false);
+                    self.settle_early()?;
+                }
+            }
         }
         Ok(())
+    }
+
+    /// For the same snapshot, without what it has read.
+    pub(crate) fn renewed(&self) -> Self {
+        let snapshot = Arc::clone(&self.snapshot.borrow());
+        Self::sharing(self.link.clone(), snapshot, self.observed.is_some())
+    }
+
+    /// Whether it reads records and lists from other nodes.
+    fn is_remote(&self) -> bool {
+        self.direct.is_none() && !self.snapshot().is_local()
     }
 
     fn use_positions(&mut self, view: Arc<JoinedColumns>) {
@@ -211,7 +235,7 @@ impl EngineStore {
     }
 
     pub fn ask(&self, part: usize, question: GraphQuestion) -> Result<GraphAnswer> {
-        if self.counts_questions() {
+        if self.counts_questions() || self.copied.is_some() {
             return (self.ask_each(vec![(part, question)])?.pop()).ok_or_else(|| self.unfit());
         }
         self.snapshot().ask(&self.link, part, question)
@@ -268,7 +292,7 @@ impl EngineStore {
     fn read_ahead(&self, handle: u64, handles: usize, most: u64) -> std::ops::Range<u64> {
         // What does not fit into the caches would be read again for each handle.
         let most = (most >> (2 * self.caches.borrow().floods.min(16))).max(1);
-        match !self.snapshot().is_local() && !self.has_few_reads() {
+        match self.is_remote() && !self.has_few_reads() {
             true => handle..(handle + most).min(handles as u64),
             false => handle..handle + 1,
         }
@@ -525,7 +549,7 @@ impl Store for EngineStore {
     }
 
     fn wants_prefetch(&self) -> bool {
-        !self.snapshot().is_local()
+        self.is_remote()
     }
 
     fn prefetch_nodes(&self, nodes: &[NodeId]) -> Result<()> {

@@ -112,6 +112,9 @@ impl EngineStore {
 
     /// The element id of a node, if an index on this node has it.
     pub(super) fn indexed_element_id(&self, node: NodeId) -> Option<Arc<str>> {
+        if let Some(id) = self.copied_id(node) {
+            return Some(id.into());
+        }
         let (snapshot, (part, hash)) = (self.snapshot(), self.place_of(node));
         let id = snapshot.parts[part].view()?.id(hash)?;
         let plain_id = snapshot

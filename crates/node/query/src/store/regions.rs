@@ -173,7 +173,7 @@ impl EngineStore {
         let (mut ends, mut found) = (Vec::new(), Vec::new());
         for nodes in nodes.chunks(EXPANDED_NODES) {
             self.link.check_interrupt()?;
-            if self.is_observing() && !self.snapshot().is_local() {
+            if self.is_observing() && self.is_remote() {
                 self.load_neighbors(nodes, direction, types)?;
             }
             for node in nodes {

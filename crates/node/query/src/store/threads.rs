@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::EngineStore;
 use super::observed::{Detail, Observed};
+use super::pushdown::Copied;
 
 impl EngineStore {
     fn hands(&self) -> &Hands {
@@ -36,11 +37,13 @@ impl EngineStore {
         let (snapshot, handles) = (&*self.snapshot.borrow(), &*self.handles.borrow());
         self.stop_listing();
         let (observes, keys) = (self.notes().is_some(), Mutex::new(Vec::new()));
+        let copied = self.copied.as_ref().map(Copied::for_piece);
         let run = |number| {
             let mut store = Self::sharing(link.clone(), Arc::clone(snapshot), false);
             store.observed = observes.then(|| RefCell::new(Observed::with(Detail::Coarse)));
             store.handles.get_mut().clone_from(handles);
             store.use_positions(Arc::clone(view));
+            store.copied = copied.as_ref().map(|it| it());
             work(Piece {
                 number,
                 store: &store,

@@ -31,7 +31,7 @@ impl EngineStore {
         let reads_edges = projection.with_relationships
             || (weights.iter()).any(|it| it.key != WEIGHT_TOKEN || it.kind.is_some())
             || is_weighted && self.observed.is_some();
-        if reads_edges || !self.snapshot().is_local() {
+        if reads_edges || self.is_remote() {
             return gather_topology(self, projection, progress);
         }
         let mut topology = Topology::default();

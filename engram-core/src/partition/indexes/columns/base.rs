@@ -26,7 +26,7 @@ const ARRAYS: usize = 24;
 /// So many items of lists are sorted in memory at a time, or one longer list.
 const SORTED_ITEMS: Limit<u32> = scaled(16 << 20, 100);
 /// A list is loaded so many owners ahead of its use, and its start twice as many.
-const PREFETCHED_LISTS: usize = 8;
+pub const PREFETCHED_LISTS: usize = 8;
 
 pub struct Base {
     /// The arrays hold nothing that was removed up to this command.
@@ -158,9 +158,16 @@ impl Lists {
     /// For a loop over scattered owners, which calls it with those that are left. Their misses of the cache then overlap.
     #[inline(always)]
     pub fn prefetch(&self, owners: &[u32]) {
-        let start = |ahead: usize| self.starts.get(*owners.get(ahead)? as usize);
-        start(2 * PREFETCHED_LISTS).inspect(|it| prefetch(*it));
-        if let Some(first) = start(PREFETCHED_LISTS)
+        let ahead = |at: usize| owners.get(at).copied();
+        self.prefetch_ahead(ahead(PREFETCHED_LISTS), ahead(2 * PREFETCHED_LISTS));
+    }
+
+    /// Starts to load the list of `near`, and where that of `far` begins.
+    #[inline(always)]
+    pub fn prefetch_ahead(&self, near: Option<u32>, far: Option<u32>) {
+        let start = |owner: Option<u32>| self.starts.get(owner? as usize);
+        start(far).inspect(|it| prefetch(*it));
+        if let Some(first) = start(near)
             && let Some([first, .., last]) =
                 (self.items.get(*first as usize..)).and_then(|it| it.first_chunk::<WINDOW>())
         {
@@ -222,7 +229,7 @@ impl Base {
         }
     }
 
-    /// In the order in which [`StoredBase::open`] reads them.
+    /// In the order in which [`Arrays::open`] reads them.
     fn arrays(&self) -> [(&[u8], Option<&Block>); ARRAYS] {
         [
             self.encoded_names.raw(),
@@ -257,6 +264,23 @@ impl Base {
         self.arrays().iter().map(|it| it.0.len()).sum()
     }
 
+    /// With the arrays that a compact base derives.
+    pub fn open_bytes(&self) -> usize {
+        let lists = self.adjacency.iter().chain([&self.members]);
+        let items = lists.map(|it| it.starts.len() + it.items.len());
+        let derived = (items.sum::<usize>() + self.ends[0].len()) * size_of::<u32>();
+        self.bytes() + if self.is_compact() { derived } else { 0 }
+    }
+
+    pub fn array_bytes(&self) -> impl Iterator<Item = &[u8]> {
+        self.arrays().into_iter().map(|it| it.0)
+    }
+
+    /// The reverse of [`Self::array_bytes`].
+    pub fn of_arrays(arrays: Vec<Vec<u8>>) -> Option<Self> {
+        Arrays::Sent(arrays.into_iter()).open(Sequence(0), &OnceLock::new())
+    }
+
     /// Checks the arrays in files against their checksums once more.
     pub(crate) fn is_still_intact(&self) -> bool {
         let mut blocks = self.arrays().into_iter().filter_map(|it| it.1);
@@ -285,13 +309,22 @@ pub struct StoredBase {
     derived: OnceLock<Option<Derived>>,
 }
 
-struct Blocks<'a>(std::slice::Iter<'a, Block>);
+enum Arrays<'a> {
+    Stored(std::slice::Iter<'a, Block>),
+    /// By another node.
+    Sent(std::vec::IntoIter<Vec<u8>>),
+}
 
-impl Blocks<'_> {
+impl Arrays<'_> {
     fn array<T: bytemuck::Pod>(&mut self) -> Option<Array<T>> {
-        let block = self.0.next()?;
-        block.expect_scans();
-        Array::of_block(block)
+        match self {
+            Self::Stored(blocks) => Array::of_block(blocks.next().inspect(|it| it.expect_scans())?),
+            Self::Sent(arrays) => {
+                let bytes = arrays.next()?;
+                let items = bytes.chunks_exact(size_of::<T>());
+                Some(Vec::from_iter(items.map(bytemuck::pod_read_unaligned)).into())
+            }
+        }
     }
 
     fn hashes(&mut self) -> Option<Hashes> {
@@ -310,6 +343,44 @@ impl Blocks<'_> {
 
     fn table(&mut self) -> Option<Table> {
         Some(Table::new(self.array()?, self.array()?, self.array()?))
+    }
+
+    fn open(mut self, built_at: Sequence, derived: &OnceLock<Option<Derived>>) -> Option<Base> {
+        let encoded_names = self.array()?;
+        let mut base = Base {
+            built_at,
+            position: 0,
+            names: Arc::new(RwLock::new(Names::decode(&encoded_names)?)),
+            encoded_names,
+            nodes: self.hashes()?,
+            other_ends: self.hashes()?,
+            label_set_of: self.array()?,
+            label_sets: self.array()?,
+            members: self.lists()?,
+            node_table: self.table()?,
+            types: self.array()?,
+            type_of_chunk: self.array()?,
+            ends: [self.array()?, self.array()?],
+            adjacency: [self.lists()?, self.lists()?],
+            edge_table: self.table()?,
+            packed_sources: self.array()?,
+        };
+        if base.is_compact() {
+            let derive = || {
+                let sources = derived::unpack(&base.packed_sources)?;
+                let labels = (base.types.len(), &*base.label_set_of, &*base.label_sets);
+                Derived::new(
+                    labels,
+                    (base.vertices() as usize, sources, &base.ends[1]),
+                    &NoSpill,
+                )
+                .ok()
+            };
+            let derived = derived.get_or_init(derive).clone()?;
+            (base.members, base.ends[0], base.adjacency) =
+                (derived.members, derived.sources, derived.adjacency);
+        }
+        Some(base)
     }
 }
 
@@ -343,42 +414,7 @@ impl StoredBase {
 
     /// Verifies all arrays. `None` if one is damaged.
     pub fn open(&self) -> Option<Base> {
-        let mut blocks = Blocks(self.blocks.iter());
-        let encoded_names = blocks.array()?;
-        let mut base = Base {
-            built_at: self.built_at,
-            position: 0,
-            names: Arc::new(RwLock::new(Names::decode(&encoded_names)?)),
-            encoded_names,
-            nodes: blocks.hashes()?,
-            other_ends: blocks.hashes()?,
-            label_set_of: blocks.array()?,
-            label_sets: blocks.array()?,
-            members: blocks.lists()?,
-            node_table: blocks.table()?,
-            types: blocks.array()?,
-            type_of_chunk: blocks.array()?,
-            ends: [blocks.array()?, blocks.array()?],
-            adjacency: [blocks.lists()?, blocks.lists()?],
-            edge_table: blocks.table()?,
-            packed_sources: blocks.array()?,
-        };
-        if base.is_compact() {
-            let derive = || {
-                let sources = derived::unpack(&base.packed_sources)?;
-                let labels = (base.types.len(), &*base.label_set_of, &*base.label_sets);
-                Derived::new(
-                    labels,
-                    (base.vertices() as usize, sources, &base.ends[1]),
-                    &NoSpill,
-                )
-                .ok()
-            };
-            let derived = self.derived.get_or_init(derive).clone()?;
-            (base.members, base.ends[0], base.adjacency) =
-                (derived.members, derived.sources, derived.adjacency);
-        }
-        Some(base)
+        Arrays::Stored(self.blocks.iter()).open(self.built_at, &self.derived)
     }
 }
 

@@ -17,11 +17,11 @@ use crate::partition::overlay::OverlayView;
 use crate::partition::records::{MemoryRecord, StateRecord};
 use crate::storage::StorageError;
 use crate::transaction::{Heading, SCHEMA_LABEL};
-use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, SlotRange, Value, Values};
+use crate::types::{EdgeKey, MemoryHash, MemoryId, Relation, Sequence, SlotRange, Value, Values};
 
 const HEADINGS: [Heading; 2] = [Heading::Out, Heading::In];
 /// About what a change takes in the trees and patches of a delta, beside its row.
-const CHANGE_BYTES: usize = 256;
+pub const CHANGE_BYTES: usize = 256;
 /// The ends of so many edges are looked up together.
 pub const FETCHED_EDGES: usize = 128;
 
@@ -152,9 +152,18 @@ impl Version {
         // Copies of one row take their exact size at once.
         let (mut row, mut joining) = (Row::default(), Vec::new());
         for (hash, record) in memories {
-            self.set_memory(*hash, *record, &mut row, &mut joining);
+            match record.filter(|it| !it.memory.labels.contains(SCHEMA_LABEL)) {
+                Some(record) => row.set_memory(&record.memory, &mut self.base.names.write()),
+                None => row = Row::default(),
+            }
+            self.put_node(*hash, &row, &mut joining);
         }
-        // One by one, each would move half of the label's new members.
+        self.join_labels(joining);
+    }
+
+    /// Takes what [`Self::put_node`] has left, for ascending hashes. One by one, each would move half of its label's new
+    /// members.
+    pub(crate) fn join_labels(&mut self, mut joining: Vec<(u32, u32)>) {
         joining.sort_by_key(|it| it.0);
         for run in joining.chunk_by(|a, b| a.0 == b.0) {
             let mut added = std::mem::take(&mut self.delta.members.edit(run[0].0).added);
@@ -171,27 +180,26 @@ impl Version {
         }
     }
 
-    /// The labels that a vertex outside the base gains go to `joining`, each with that vertex.
-    fn set_memory(
+    /// An empty row removes the node. The labels that a vertex outside the base gains go to `joining`, each with that
+    /// vertex. Returns the vertex, if there is one.
+    pub(crate) fn put_node(
         &mut self,
         hash: MemoryHash,
-        record: Option<&MemoryRecord>,
-        row: &mut Row,
+        row: &Row,
         joining: &mut Vec<(u32, u32)>,
-    ) {
-        match record.filter(|it| !it.memory.labels.contains(SCHEMA_LABEL)) {
-            Some(record) => row.set_memory(&record.memory, &mut self.base.names.write()),
-            None if self.vertex(hash).is_none() => return,
-            None => *row = Row::default(),
+    ) -> Option<u32> {
+        if row.labels.is_empty() {
+            self.vertex(hash)?;
         }
         let vertex = self.vertex_or_new(hash);
         if self.labels(vertex) != row.labels {
             self.relabel(vertex, &row.labels, joining);
         }
         self.delta.put(|it| &mut it.nodes, vertex, row);
+        Some(vertex)
     }
 
-    fn vertex_or_new(&mut self, hash: MemoryHash) -> u32 {
+    pub(crate) fn vertex_or_new(&mut self, hash: MemoryHash) -> u32 {
         self.vertex(hash).unwrap_or_else(|| {
             let delta = &mut self.delta;
             let vertex = self.base.vertices() + delta.new_vertex_count;
@@ -309,7 +317,15 @@ impl Version {
             row.push_value(names.intern(Namespace::Graph, key), value.view());
         }
         drop(names);
-        let known = self.find_between(ends, kind, &key.relation);
+        self.put_edge((ends, kind, &key.relation), row);
+    }
+
+    pub(crate) fn put_edge(
+        &mut self,
+        (ends, kind, relation): ([u32; 2], Name, &Relation),
+        row: &Row,
+    ) {
+        let known = self.find_between(ends, kind, relation);
         let delta = &mut self.delta;
         let edge = known.unwrap_or(self.base.edges() + delta.new_edge_count);
         delta.put(|it| &mut it.edges, edge, row);

@@ -10,7 +10,7 @@
 //! no statement reads has none of this.
 //!
 //! What must hold: a view answers as the records of its snapshot do. The numbers of vertices, edges and names differ
-//! between replicas, so they decide no order and never leave the node.
+//! between replicas, so they decide no order, and mean nothing in another copy.
 
 mod base;
 mod build;
@@ -31,7 +31,7 @@ mod table;
 mod version;
 mod view;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
@@ -43,7 +43,9 @@ pub use self::names::Name;
 pub use self::pending::PendingColumns;
 pub use self::samples::EdgeSample;
 use self::version::Version;
-pub use self::view::{CellOrder, ColumnView, JoinedColumns};
+pub use self::view::{
+    CellOrder, ColumnCopy, ColumnView, CopyBuilder, CopyLayout, CopyMark, CopySource, JoinedColumns,
+};
 use super::attributes::Attributes;
 use crate::checkpoint::{Health, NoSpill, scaled};
 use crate::history::Subject;
@@ -79,6 +81,8 @@ struct Shared {
     advancing: Mutex<()>,
     /// Held while the job runs.
     schedule: Mutex<job::Schedule>,
+    /// Names the change log to the nodes that copy the columns.
+    log_id: OnceLock<u64>,
 }
 
 #[derive(Clone, Default)]

@@ -8,7 +8,9 @@ use rustc_hash::FxHashMap;
 const LAYOUT: [u8; 4] = *b"NAM2";
 
 /// A label, a scope, a relationship type or a property key. Its number differs between replicas.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct Name(pub(super) u32);
 
 impl Name {
@@ -78,6 +80,12 @@ impl Names {
             self.numbers[namespace as usize].insert(text, name);
         }
         name
+    }
+
+    /// Adds the names of another table, and returns the own number for each of its numbers.
+    pub fn adopt(&mut self, other: &Self) -> Vec<Name> {
+        let added = other.texts.iter().map(|it| self.intern(it.0, &it.1));
+        (0..Name::RESERVED as u32).map(Name).chain(added).collect()
     }
 
     pub fn has_scopes(&self) -> bool {

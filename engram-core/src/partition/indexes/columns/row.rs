@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use serde::{Deserialize, Serialize};
 
 use super::names::{Name, Names, Namespace};
 use crate::checkpoint::scaled;
@@ -78,14 +79,14 @@ pub fn cell(kind: u8, payload: i64, heap: &[u8]) -> Cell<'_> {
     }
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Entry {
     pub key: Name,
     pub kind: u8,
     pub payload: i64,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Row {
     /// The numbers of [`Name::NODE`], the scope and the labels. An edge and a missing memory have none.
     pub labels: Vec<u32>,
@@ -119,6 +120,17 @@ impl Row {
         self.labels.clone_from(&other.labels);
         self.entries.clone_from(&other.entries);
         self.heap.clone_from(&other.heap);
+    }
+
+    /// Replaces the number of each name by the one at its position.
+    pub fn rename(&mut self, names: &[Name]) {
+        (self.labels.iter_mut()).for_each(|it| *it = names[*it as usize].0);
+        for entry in &mut self.entries {
+            if entry.key == Name::RELATION {
+                entry.payload = names[entry.payload as usize].0.into();
+            }
+            entry.key = names[entry.key.index()];
+        }
     }
 
     pub fn clear(&mut self) {

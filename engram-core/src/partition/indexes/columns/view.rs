@@ -2,8 +2,11 @@
 
 mod boundary;
 mod bulk;
+mod copy;
 mod crossings;
 mod embeddings;
+mod expansion;
+mod incoming;
 mod joined;
 mod labels;
 mod ranking;
@@ -14,6 +17,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
+pub use self::copy::{ColumnCopy, CopyBuilder, CopyLayout, CopyMark, CopySource};
 pub use self::joined::JoinedColumns;
 pub use self::ranking::CellOrder;
 use super::names::{Name, Namespace};
@@ -125,6 +129,10 @@ fn properties<'a>(
 
 impl ColumnView {
     pub(super) fn new(version: Arc<Version>, view: &PartitionView, scope: Option<&str>) -> Self {
+        Self::at(version, scope, (view.state.config.decay, view.now_millis))
+    }
+
+    fn at(version: Arc<Version>, scope: Option<&str>, (decay, now_millis): (Decay, u64)) -> Self {
         let shown = scope.map_or(Name::NODE, |it| {
             version.base.names.read().find(Namespace::Scope, it)
         });
@@ -134,8 +142,8 @@ impl ColumnView {
             version,
             shown,
             scope_edges: OnceLock::new(),
-            decay: view.state.config.decay,
-            now_millis: view.now_millis,
+            decay,
+            now_millis,
         }
     }
 

@@ -190,6 +190,16 @@ pub fn exchange(
     Ok(answers)
 }
 
+/// For a task. `None` if the part's node does not answer.
+pub async fn ask_one(
+    link: &Link,
+    layout: &Layout,
+    (part, question): (usize, Question),
+) -> Option<Answer> {
+    let asked = (layout.site(part)?.address?, vec![(part, vec![question])]);
+    send(link, layout, asked).await.ok()?.0.pop()?.1.pop()
+}
+
 /// A message or an answer that is too large counts as declined.
 fn send(
     link: &Link,
@@ -306,6 +316,9 @@ async fn answer_off_thread(
     part: usize,
     questions: Vec<Question>,
 ) -> Result<Vec<Answer>, Failure> {
+    if let [Question::Unsettled] = questions[..] {
+        return answer_all(&link, (&layout, part), &questions, &Admission::default());
+    }
     let (admission, seams) = (
         Admission::wait(&link, &questions).await,
         link.seams().clone(),
@@ -322,6 +335,10 @@ fn answer_all(
     questions: &[Question],
     admission: &Admission,
 ) -> Result<Vec<Answer>, Failure> {
+    // That answer is added later, and needs neither a store nor a thread.
+    if let [Question::Unsettled] = questions {
+        return Ok(vec![Answer::Declined]);
+    }
     let statement = admission.statement.as_deref();
     let answer = || -> Result<Option<Vec<Answer>>> {
         let Some(own) = own_store(link, layout, part)? else {
@@ -336,6 +353,7 @@ fn answer_all(
                     pages::fill((&own, layout, part), statement, request)
                         .map(|it| Answer::Page(Box::new(it)))
                 }
+                (Question::Copy(question), _) => own.answer_copy(question, layout.parts_per_node()),
                 (Question::CountTypes(nodes, heading), _) => {
                     survey::count_types((&own, layout, part), nodes, *heading)
                 }
@@ -366,5 +384,5 @@ fn own_store(link: &Link, layout: &Layout, part: usize) -> Result<Option<EngineS
     };
     let snapshot = Snapshot::of_view(space, view);
     let mut store = EngineStore::new(link.clone(), snapshot, false);
-    store.begin_statement(false).map(|()| Some(store))
+    store.begin_statement(false, false).map(|()| Some(store))
 }

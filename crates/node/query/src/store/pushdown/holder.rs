@@ -89,6 +89,7 @@ impl EngineStore {
             Question::Changed(_)
             | Question::Unsettled
             | Question::Outline
+            | Question::Copy(_)
             | Question::CountTypes(..)
             | Question::Page(_) => Answer::Declined,
         })

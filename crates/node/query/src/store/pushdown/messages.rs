@@ -15,6 +15,7 @@ use engram_core::transaction::{Heading, Lookup, Observation, WriteKeys};
 use engram_core::types::{EdgeKey, MemoryHash, SlotRange, SpaceConfig};
 use serde::{Deserialize, Serialize};
 
+use super::copies::{CopyAnswer, CopyQuestion};
 use super::packing::Blob;
 
 /// The snapshot of a statement, as every node can reach it.
@@ -90,6 +91,7 @@ pub struct Outline {
     pub has_changed_nodes: bool,
     /// The labels that all its nodes have. `None` if it has no nodes.
     pub universal: Option<Vec<String>>,
+    pub copy_bytes: usize,
 }
 
 /// The questions for the parts on one node.
@@ -125,6 +127,7 @@ pub enum Question {
     Removed,
     /// The nodes that differ from the base. A part with more than so many declines.
     Changed(usize),
+    Copy(CopyQuestion),
 }
 
 impl Question {
@@ -156,6 +159,7 @@ pub enum Answer {
     Lists(Lists),
     Positions(Vec<u32>),
     Hashes(Blob),
+    Copy(CopyAnswer),
 }
 
 /// A label, or none for all nodes, and a heading.

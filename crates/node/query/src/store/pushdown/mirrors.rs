@@ -1,19 +1,16 @@
 //! The mirrors of one node. A mirror is a copy of one field of the nodes in other parts that a base's edges lead to.
 //!
-//! What must hold: a mirror has only facts of the bases that its subject names. An unused one is soon dropped, and with it
-//! the values that a purge has removed from those bases.
+//! What must hold: a mirror has only facts of the bases that its subject names.
 
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::Arc;
 
 use engram_cluster::seams::Seams;
 use engram_core::value::Cell;
-use parking_lot::Mutex;
 
+use super::kept::Kept;
 use super::messages::Field;
 use super::packing::{Blob, Fact, Reader};
 
-const MIRRORS_MAX: usize = 256;
 /// The mirrors of a node take at most so much, and at most this share of its memory for statements.
 const MIRRORS_BYTES_MAX: usize = 1 << 30;
 const MEMORY_SHARE: usize = 8;
@@ -21,8 +18,6 @@ const MEMORY_SHARE: usize = 8;
 const MIRRORED_VALUE_BYTES_MAX: usize = 256;
 /// What precedes the bytes of a packed value.
 const HEAD_BYTES: usize = 5;
-const MIRROR_IDLE_MAX: Duration = Duration::from_secs(60);
-const SWEEP_EVERY: Duration = Duration::from_secs(10);
 const UNKNOWN: u32 = u32::MAX;
 
 #[derive(Clone, PartialEq)]
@@ -95,76 +90,32 @@ impl Mirror {
     }
 }
 
-pub struct Mirrors {
-    pub bytes_max: usize,
-    table: Arc<Mutex<Table>>,
-}
-
-#[derive(Default)]
-struct Table {
-    /// With the time of the last use. The latest is first.
-    entries: Vec<(Subject, Arc<Mirror>, Duration)>,
-    is_swept: bool,
-}
-
-impl Table {
-    fn get(&mut self, subject: &Subject, now: Duration) -> Option<Arc<Mirror>> {
-        let at = self.entries.iter().position(|it| it.0 == *subject)?;
-        self.entries[at].2 = now;
-        self.entries[..=at].rotate_right(1);
-        Some(Arc::clone(&self.entries[0].1))
-    }
-
-    fn keep(&mut self, (subject, mirror): (Subject, Mirror), now: Duration, bytes_max: usize) {
-        self.entries.retain(|it| it.0 != subject);
-        self.entries.truncate(MIRRORS_MAX - 1);
-        self.entries.insert(0, (subject, Arc::new(mirror), now));
-        let mut bytes = 0;
-        self.entries.retain(|it| {
-            bytes += it.1.bytes();
-            bytes <= bytes_max
-        });
-    }
-
-    fn drop_idle(&mut self, now: Duration) {
-        (self.entries).retain(|it| now.saturating_sub(it.2) < MIRROR_IDLE_MAX);
-    }
-}
+pub struct Mirrors(Kept<Subject, Arc<Mirror>>);
 
 impl Mirrors {
     /// For a node with so much memory for statements.
     pub fn new(memory_bytes: usize) -> Self {
-        Self {
-            bytes_max: MIRRORS_BYTES_MAX.min(memory_bytes / MEMORY_SHARE),
-            table: Arc::default(),
-        }
+        Self(Kept::new(
+            MIRRORS_BYTES_MAX.min(memory_bytes / MEMORY_SHARE),
+        ))
     }
 
-    pub(super) fn get(&self, seams: &Seams, subject: &Subject) -> Option<Arc<Mirror>> {
-        self.table.lock().get(subject, seams.clock.monotonic())
+    pub(super) fn bytes_max(&self) -> usize {
+        self.0.bytes_max
     }
 
-    pub(super) fn keep(&self, seams: &Seams, subject: Subject, mirror: Mirror) {
-        let mut table = self.table.lock();
-        table.keep((subject, mirror), seams.clock.monotonic(), self.bytes_max);
-        if !std::mem::replace(&mut table.is_swept, true) {
-            let sweep = sweep(seams.clone(), Arc::downgrade(&self.table));
-            seams.spawn("mirror-sweep", sweep);
-        }
-    }
-}
-
-/// Ends when no mirror is left, so that an idle node has no timer.
-async fn sweep(seams: Seams, table: Weak<Mutex<Table>>) {
-    loop {
-        seams.clock.sleep(SWEEP_EVERY).await;
-        let Some(table) = table.upgrade() else { return };
-        let mut table = table.lock();
-        table.drop_idle(seams.clock.monotonic());
-        if table.entries.is_empty() {
-            table.is_swept = false;
-            return;
-        }
+    /// Uses the mirror of a subject, which `new` replaces, and returns it.
+    pub(super) fn refresh(
+        &self,
+        seams: &Seams,
+        subject: &Subject,
+        mut new: Option<Arc<Mirror>>,
+    ) -> Option<Arc<Mirror>> {
+        self.0.update(seams, subject.clone(), |known| {
+            new = new.take().or(known);
+            new.clone().map(|it| (Arc::clone(&it), it.bytes()))
+        });
+        new
     }
 }
 
@@ -173,14 +124,6 @@ mod tests {
     use super::*;
 
     const ENDS: usize = 100;
-
-    fn subject(base: u64) -> Subject {
-        Subject {
-            part: 0,
-            bases: vec![0, base],
-            field: Field::Key("n".into()),
-        }
-    }
 
     fn numbers(bytes_max: usize) -> Option<Mirror> {
         let cells = (0..ENDS).map(|it| (it, Cell::Integer(it as i64)));
@@ -204,19 +147,5 @@ mod tests {
                 .is_none()
         );
         assert!(cut.bytes() <= 700 && cut.has(0) && !cut.has(ENDS - 1));
-    }
-
-    #[test]
-    fn the_mirror_that_was_used_least_recently_gives_way_and_an_idle_one_is_dropped() {
-        let (mut table, mirror) = (Table::default(), numbers(1 << 20).unwrap());
-        let (room, start) = (2 * mirror.bytes(), Duration::ZERO);
-        table.keep((subject(1), mirror.clone()), start, room);
-        table.keep((subject(2), mirror.clone()), start, room);
-        assert!(table.get(&subject(1), start).is_some());
-        table.keep((subject(3), mirror), SWEEP_EVERY, room);
-        let bases = |table: &Table| Vec::from_iter(table.entries.iter().map(|it| it.0.bases[1]));
-        assert_eq!(bases(&table), [3, 1]);
-        table.drop_idle(MIRROR_IDLE_MAX);
-        assert_eq!(bases(&table), [3]);
     }
 }

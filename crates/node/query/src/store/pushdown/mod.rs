@@ -7,14 +7,17 @@
 //! part     the store that the fragment reads: the part's columns, and what it has fetched from the others
 //! holder   answers those fetches
 //! mirrors  what large pages have fetched, for later statements
+//! copies   whole columns of the other parts, with which a read needs none of the above
 //! ```
 //!
 //! What must hold: no part keeps anything for a statement between two messages, so there is nothing to release.
 
 mod ahead;
+mod copies;
 mod exchange;
 mod gather;
 mod holder;
+mod kept;
 mod messages;
 mod mirrors;
 mod packing;
@@ -27,6 +30,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use engram_api::base::views::View;
 use engram_core::keys::encode;
 use engram_core::partition::{GraphAnswer, GraphQuestion};
 use engram_core::transaction::Heading;
@@ -34,6 +38,8 @@ use engram_core::types::{MemoryHash, Relation};
 use engram_cypher::store::pushdown::{Job, Partitions, Records, Start, Traffic};
 use engram_cypher::{NodeId, RelationshipId, Result};
 
+pub(super) use self::copies::Copied;
+pub use self::copies::{Copies, SpaceCopies};
 pub use self::exchange::{KIND, Workers, serve};
 use self::messages::{Answer, Layout, Outline, Question, Site, SpaceSettings};
 pub use self::mirrors::Mirrors;
@@ -65,15 +71,18 @@ impl EngineStore {
         let snapshot = self.snapshot();
         let is_remote = !snapshot.is_local() && snapshot.views().count() == snapshot.parts.len();
         drop(snapshot);
-        self.pushdown.is_on = is_remote && !moves;
+        self.pushdown.is_on = is_remote && !moves && self.copied.is_none();
         self.pushdown.counts_questions.set(false);
     }
 
     /// Blocks. Other nodes are asked at the same time. The answers are in the order of the questions.
-    pub(super) fn ask_each(
+    pub(crate) fn ask_each(
         &self,
         questions: Vec<(usize, GraphQuestion)>,
     ) -> Result<Vec<GraphAnswer>> {
+        if let Some(copied) = &self.copied {
+            return self.ask_copies(copied, questions);
+        }
         let snapshot = self.snapshot();
         if !self.pushdown.counts_questions.get() {
             return snapshot.ask_each(&self.link, questions);
@@ -111,7 +120,7 @@ impl EngineStore {
     }
 
     /// Gets the unsettled keys, if the snapshot has left them to a survey that did not bring them.
-    fn settle_early(&self) -> Result<()> {
+    pub(super) fn settle_early(&self) -> Result<()> {
         let snapshot = self.snapshot();
         if snapshot.settles_early {
             snapshot.settle(&self.link)?;
@@ -130,6 +139,12 @@ impl EngineStore {
 
     /// Blocks for one round. With `are_linked`, the parts may ask each other meanwhile.
     fn ask_parts(&self, asked: Vec<Vec<Question>>, are_linked: bool) -> Result<Vec<Vec<Answer>>> {
+        let (layout, _lent) = self.layout(are_linked)?;
+        exchange::exchange(&self.link, &Arc::new(layout), asked, &self.pushdown.traffic)
+    }
+
+    /// With the views that other nodes can ask about for as long as they are held.
+    fn layout(&self, are_linked: bool) -> Result<(Layout, Vec<View>)> {
         let (mut sites, mut lent) = (Vec::new(), Vec::new());
         for (part, view) in self.snapshot().views().enumerate() {
             view.renew();
@@ -158,7 +173,7 @@ impl EngineStore {
             parts: sites.len(),
             sites,
         };
-        exchange::exchange(&self.link, &Arc::new(layout), asked, &self.pushdown.traffic)
+        Ok((layout, lent))
     }
 }
 

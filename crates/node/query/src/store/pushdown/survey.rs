@@ -66,22 +66,20 @@ impl EngineStore {
         Ok(self.known(subject).unwrap_or(Finding::Declined))
     }
 
-    /// Also gets the outlines of the parts, once, and the unsettled keys if the snapshot waits for them.
+    /// Also gets the outlines of the parts, once.
     pub(super) fn survey(&self, subjects: Vec<Subject>) -> Result<()> {
         let lacks_outlines = self.pushdown.outlines.borrow().is_empty();
         let questions = subjects.iter().map(|subject| match subject {
             Subject::Matches(lookup) => Question::Matches(lookup.clone()),
             Subject::Sample(subject) => Question::Samples(subject.clone()),
         });
-        let mut questions =
+        let questions =
             Vec::from_iter(questions.chain(lacks_outlines.then_some(Question::Outline)));
         if questions.is_empty() {
             return Ok(());
         }
-        let settles = self.snapshot().awaits_survey();
-        questions.extend(settles.then_some(Question::Unsettled));
         let parts = self.snapshot().parts.len();
-        let answers = self.ask_parts(vec![questions; parts], false)?;
+        let answers = self.ask_and_settle(vec![questions; parts])?;
         let mut answers = Vec::from_iter(answers.into_iter().map(Vec::into_iter));
         for subject in subjects {
             let finding = combine(answers.iter_mut().filter_map(Iterator::next).collect());
@@ -96,14 +94,25 @@ impl EngineStore {
             });
             self.pushdown.outlines.replace(outlines.collect());
         }
-        let unsettled = answers.iter_mut().map(|it| match it.next() {
+        Ok(())
+    }
+
+    /// Blocks for one round, which also gets the unsettled keys if the snapshot waits for them.
+    pub(super) fn ask_and_settle(&self, mut asked: Vec<Vec<Question>>) -> Result<Vec<Vec<Answer>>> {
+        if !self.snapshot().awaits_survey() {
+            return self.ask_parts(asked, false);
+        }
+        asked.iter_mut().for_each(|it| it.push(Question::Unsettled));
+        let mut answers = self.ask_parts(asked, false)?;
+        let unsettled = answers.iter_mut().map(|it| match it.pop() {
             Some(Answer::Unsettled(keys)) => Some(keys),
             _ => None,
         });
-        if let Some(keys) = unsettled.collect() {
+        // Each part loses its last answer, also after one that has declined.
+        if let Some(keys) = Vec::from_iter(unsettled).into_iter().collect() {
             self.snapshot().set_unsettled(keys);
         }
-        Ok(())
+        Ok(answers)
     }
 
     /// What each part finds. The counts that follow from it need no further round.
@@ -222,6 +231,7 @@ impl EngineStore {
             removed: view.removed_nodes().len(),
             has_changed_nodes: view.changed_nodes().next().is_some(),
             universal,
+            copy_bytes: view.copy_bytes(),
         })
     }
 

@@ -4,21 +4,26 @@
 //! of their positions, which depends only on the bases, and so outlasts writes.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use super::incoming::Incoming;
 use super::{ColumnView, JoinedColumns, Name, Summaries};
+use crate::checkpoint::scaled;
+use crate::partition::indexes::columns::base::NOWHERE;
+use crate::planted::Limit;
 use crate::transaction::Heading;
 
 /// The targets in one table. Each takes four bytes.
-const CROSSING_TARGETS_MAX: usize = 16 << 20;
+const CROSSING_TARGETS_MAX: usize = 32 << 20;
 /// With more missing ends, or more edges at them, counts and degrees visit their edges.
 const DANGLING_EDGES_MAX: usize = 1 << 16;
 /// A statement derives the table once it has met one edge for so many of its entries.
 const ENTRIES_PER_EDGE: usize = 16;
+/// So does one that has met so many edges, once all such statements together have met one for each entry.
+const SUMMED_EDGES_MIN: Limit = scaled(256, 4);
 /// Branches and past states may join one base with different others.
 const TABLES_KEPT: usize = 2;
-const MISSING: u32 = u32::MAX;
 
 /// By part and type: the edges with an end that is no node of any part.
 pub type Dangling = BTreeMap<(usize, Name), usize>;
@@ -28,11 +33,27 @@ pub struct Crossings {
     /// Each stands for its base.
     bases: Vec<Weak<Summaries>>,
     entries: usize,
+    /// By the statements that have ended.
+    edges_met: AtomicUsize,
     table: OnceLock<Table>,
+    pub(super) incoming: OnceLock<Option<Incoming>>,
 }
 
-struct Table {
-    /// For each part and each vertex of its base that is no node: the handle of that node in another base.
+impl Drop for JoinedColumns {
+    fn drop(&mut self) {
+        let met = *self.edges_met.get_mut();
+        if let Some(shared) = self
+            .crossings
+            .get()
+            .filter(|_| met >= SUMMED_EDGES_MIN.get())
+        {
+            shared.edges_met.fetch_add(met, Ordering::Relaxed);
+        }
+    }
+}
+
+pub(super) struct Table {
+    /// For each part and each vertex of its base: the handle of that node in any base.
     targets: Vec<Vec<u32>>,
     /// The vertices that have none, up to just over [`DANGLING_EDGES_MAX`].
     missing: Vec<u32>,
@@ -56,35 +77,61 @@ impl JoinedColumns {
         if let Some(known) = kept.iter().find(fits) {
             return Arc::clone(known);
         }
-        let entries = self.parts.iter().map(|it| it.stored_ends().len()).sum();
+        let entries = self
+            .parts
+            .iter()
+            .map(|it| it.stored_ends().end as usize)
+            .sum();
         kept.truncate(TABLES_KEPT - 1);
         kept.insert(
             0,
             Arc::new(Crossings {
                 bases,
                 entries,
+                edges_met: AtomicUsize::new(0),
                 table: OnceLock::new(),
+                incoming: OnceLock::new(),
             }),
         );
         Arc::clone(&kept[0])
     }
 
     /// Counts edges, and returns how many the view has met.
-    fn meet(&self, edges: usize) -> usize {
+    pub(super) fn meet(&self, edges: usize) -> usize {
         self.edges_met
             .fetch_add(edges, Ordering::Relaxed)
             .saturating_add(edges)
     }
 
+    #[inline]
+    pub(super) fn crossings(&self) -> &Crossings {
+        self.crossings.get_or_init(|| self.shared_crossings())
+    }
+
+    /// Whether it pays to derive something with so many entries.
+    pub(super) fn is_due(&self, entries: usize) -> bool {
+        let (own, earlier) = (self.meet(0), &self.crossings().edges_met);
+        own >= entries / ENTRIES_PER_EDGE
+            || own >= SUMMED_EDGES_MIN.get() && earlier.load(Ordering::Relaxed) >= entries
+    }
+
     /// The table if it exists, or is due after so many more edges.
     #[inline]
-    fn table(&self, edges: usize) -> Option<&Table> {
-        let Crossings { entries, table, .. } =
-            &**self.crossings.get_or_init(|| self.shared_crossings());
+    pub(super) fn table(&self, edges: usize) -> Option<&Table> {
+        let Crossings { entries, table, .. } = self.crossings();
         table.get().or_else(|| {
-            (*entries <= CROSSING_TARGETS_MAX && self.meet(edges) >= entries / ENTRIES_PER_EDGE)
+            self.meet(edges);
+            (*entries <= CROSSING_TARGETS_MAX && self.is_due(*entries))
                 .then(|| table.get_or_init(|| self.derive_table()))
         })
+    }
+
+    /// The target of an edge, whether or not it still exists. [`NOWHERE`] unless the bases have it.
+    #[inline(always)]
+    pub(super) fn stored_target(&self, table: &Table, edge: u32) -> u32 {
+        let (part, view, edge) = self.locate(edge);
+        let vertex = view.other_end(edge, Heading::Out);
+        *table.targets[part].get(vertex as usize).unwrap_or(&NOWHERE)
     }
 
     #[cold]
@@ -96,10 +143,14 @@ impl JoinedColumns {
                 let (home, node) = self.look_up_target(view, edge, vertex)?;
                 (node < self.parts[home].stored_nodes()).then(|| self.handle(home, node))
             };
-            let found = Vec::from_iter(view.stored_ends().map(|it| target(it).unwrap_or(MISSING)));
-            let others = view.stored_ends().zip(&found).filter(|it| *it.1 == MISSING);
+            let own = (0..view.stored_nodes()).map(|it| self.handle(part, it));
+            let found = view.stored_ends().map(|it| target(it).unwrap_or(NOWHERE));
+            let found = Vec::from_iter(own.chain(found));
+            let others = view
+                .stored_ends()
+                .filter(|it| found[*it as usize] == NOWHERE);
             let room = DANGLING_EDGES_MAX + 1 - missing.len();
-            missing.extend(others.map(|it| self.handle(part, it.0)).take(room));
+            missing.extend(others.map(|it| self.handle(part, it)).take(room));
             targets.push(found);
         }
         Table { targets, missing }
@@ -119,9 +170,9 @@ impl JoinedColumns {
     #[inline]
     pub(super) fn foreign_target(&self, part: usize, edge: u32, vertex: u32) -> Option<u32> {
         let view = &self.parts[part];
-        let entry = vertex.checked_sub(view.stored_nodes())? as usize;
+        let entry = (vertex >= view.stored_nodes()).then_some(vertex as usize)?;
         let (home, node) = match self.table(1).and_then(|it| it.targets[part].get(entry)) {
-            None | Some(&MISSING) => self.look_up_target(view, edge, vertex)?,
+            None | Some(&NOWHERE) => self.look_up_target(view, edge, vertex)?,
             Some(&handle) => {
                 let (home, _, node) = self.locate(handle);
                 (home, node)

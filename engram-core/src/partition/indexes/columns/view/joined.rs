@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
+use rustc_hash::FxHashSet;
+
 use super::crossings::{Crossings, Dangling};
 use super::{ColumnView, Name, counted};
 use crate::partition::indexes::columns::samples::EdgeSample;
@@ -29,6 +31,8 @@ pub struct JoinedColumns {
     position_bits: u32,
     pub(super) crossings: OnceLock<Arc<Crossings>>,
     pub(super) dangling: OnceLock<Option<Dangling>>,
+    /// The nodes whose incoming edges differ from those in the bases.
+    pub(super) changed_targets: OnceLock<FxHashSet<u32>>,
     /// The edges that this view has met. It derives a table only once they outweigh the cost.
     pub(super) edges_met: AtomicUsize,
 }
@@ -53,6 +57,7 @@ impl JoinedColumns {
             position_bits,
             crossings: OnceLock::new(),
             dangling: OnceLock::new(),
+            changed_targets: OnceLock::new(),
             edges_met: AtomicUsize::new(0),
         })
     }
@@ -141,23 +146,31 @@ impl JoinedColumns {
     }
 
     pub fn node_cells(&self, nodes: &[u32], key: &[Name]) -> Vec<Cell<'_>> {
-        self.cells(nodes, |part, rows| {
+        self.by_part(nodes, Cell::Null, |part, rows| {
             self.parts[part].node_cells(rows, key[part])
         })
     }
 
     pub fn edge_cells(&self, edges: &[u32], key: &[Name]) -> Vec<Cell<'_>> {
-        self.cells(edges, |part, rows| {
+        self.by_part(edges, Cell::Null, |part, rows| {
             self.parts[part].edge_cells(rows, key[part])
         })
     }
 
+    /// As [`Self::has_label`], for each node.
+    pub fn have_label(&self, nodes: &[u32], label: &[Name]) -> Vec<bool> {
+        self.by_part(nodes, false, |part, rows| {
+            self.parts[part].have_label(rows, label[part])
+        })
+    }
+
     /// Reads the rows of each part together, so that a scan still decodes each chunk once.
-    fn cells<'a>(
+    fn by_part<T: Copy>(
         &self,
         handles: &[u32],
-        read: impl Fn(usize, &[u32]) -> Vec<Cell<'a>>,
-    ) -> Vec<Cell<'a>> {
+        null: T,
+        read: impl Fn(usize, &[u32]) -> Vec<T>,
+    ) -> Vec<T> {
         if self.parts.len() == 1 {
             return read(0, handles);
         }
@@ -173,7 +186,7 @@ impl JoinedColumns {
         );
         (handles
             .iter()
-            .map(|it| cells[self.locate(*it).0].next().unwrap_or(Cell::Null)))
+            .map(|it| cells[self.locate(*it).0].next().unwrap_or(null)))
         .collect()
     }
 
@@ -253,20 +266,6 @@ impl JoinedColumns {
             self.parts[part].listed_edges((vertex, from.1), self.names_of(part, types))
         };
         self.holders(from).map(of).sum::<usize>() as u32
-    }
-
-    /// As [`ColumnView::degrees`].
-    pub fn degrees(&self, nodes: &[u32], heading: Heading, types: &[Name]) -> Option<Vec<u32>> {
-        if let [view] = &self.parts[..] {
-            return view.degrees(nodes, heading, types);
-        }
-        let bounds = Vec::from_iter(
-            nodes
-                .iter()
-                .map(|it| self.degree_bound((*it, heading), types)),
-        );
-        let edges = bounds.iter().map(|it| 1 + *it as usize).sum();
-        (self.count_dangling(types, edges)? == 0).then_some(bounds)
     }
 
     /// Whether it is certain that both ends of every edge of these types exist.

@@ -104,7 +104,7 @@ impl<'p> PartStore<'p> {
                     bases: bases.clone(),
                     field: field.map(|it| self.own.handles.borrow().name(*it).to_string()),
                 };
-                let mirror = mirrors.get(self.link().seams(), &subject);
+                let mirror = mirrors.refresh(self.link().seams(), &subject, None);
                 opened.push((*field, subject, self.hold(mirror.unwrap_or_default())));
             }
         }
@@ -155,9 +155,9 @@ impl<'p> PartStore<'p> {
                 }
             });
             if cells.clone().nth(ends / ENDS_PER_NEW_FACT).is_some()
-                && let Some(more) = mirror.with((ends, mirrors.bytes_max), cells)
+                && let Some(more) = mirror.with((ends, mirrors.bytes_max()), cells)
             {
-                mirrors.keep(self.link().seams(), subject.clone(), more);
+                mirrors.refresh(self.link().seams(), subject, Some(Arc::new(more)));
             }
         }
     }
