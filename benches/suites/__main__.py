@@ -24,10 +24,11 @@ from runner.report import Report
 
 from . import engines, for_falkordb, for_ladybug, for_neug, graph, library, reads, summary
 from .reads import Read
-from .summary import BASELINE, NEUG, THREE_NODES
+from .summary import BASELINE, FRAGMENTS, NEUG, THREE_NODES
 
 DIALECTS = {NEUG: for_neug.DIALECT, LADYBUG: for_ladybug.DIALECT, FALKORDB: for_falkordb.DIALECT}
-SIDES = {"three-nodes": THREE_NODES, "neug": NEUG, "ladybug": LADYBUG, "falkordb": FALKORDB}
+SIDES = {"three-nodes": THREE_NODES, "no-copies": FRAGMENTS}
+SIDES |= {"neug": NEUG, "ladybug": LADYBUG, "falkordb": FALKORDB}
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -56,7 +57,8 @@ def parse_arguments() -> argparse.Namespace:
 def loaded(graph: Graph, options: argparse.Namespace, scratch: Path) -> Iterator[list[Engine]]:
     files, binary = graph.workload, options.binary.resolve()
     sides = {
-        THREE_NODES: engines.engram(THREE_NODES, graph, binary, nodes=3),
+        THREE_NODES: engines.engram(THREE_NODES, graph, binary, 3),
+        FRAGMENTS: engines.engram(FRAGMENTS, graph, binary, 3, "--copy-memory-bytes=0"),
         NEUG: library.loaded(NEUG, files, for_neug.loader(scratch / "neug/rows.csv"), options.neug),
         LADYBUG: library.loaded(LADYBUG, files, for_ladybug.loader(scratch / "ladybug/rows.csv")),
         FALKORDB: engines.falkordb(graph, options.falkordb.resolve(), scratch / "falkordb"),

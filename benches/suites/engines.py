@@ -17,9 +17,9 @@ INDEXES += [("Person", "id"), ("Person", "firstName"), ("Message", "id"), ("Tag"
 
 
 @contextmanager
-def engram(name: str, graph: Graph, binary: Path, nodes: int = 1) -> Iterator[Engine]:
+def engram(name: str, graph: Graph, binary: Path, nodes: int = 1, *options: str) -> Iterator[Engine]:
     """Each node has one partition."""
-    with running(binary, nodes) as cluster:
+    with running(binary, nodes, *options) as cluster:
 
         def clock() -> float:
             return sum(processor_seconds(it.pid) for it in cluster.nodes)

@@ -8,7 +8,7 @@ from live_graph.engine import ENGRAM, FALKORDB, LADYBUG
 from live_graph.measure import Costs
 from runner.report import Report, verdict
 
-NEUG, THREE_NODES, BASELINE = "NeuG", "Three nodes", "Baseline"
+NEUG, THREE_NODES, FRAGMENTS, BASELINE = "NeuG", "Three nodes", "Three without copies", "Baseline"
 PEERS = (NEUG, LADYBUG, FALKORDB)
 
 # The reads that take less than 1 ms at scale 0.1. The list is fixed, so that a read that becomes
@@ -40,6 +40,8 @@ def rows(results: dict[str, Costs]) -> Iterator[list[str]]:
         ("Short reads, over FalkorDB", short, ENGRAM, (FALKORDB,), ()),
         ("Long reads on three nodes, over one", long, THREE_NODES, (ENGRAM,), (2.5, 6)),
         ("Short reads on three nodes, over one", short, THREE_NODES, (ENGRAM,), (4,)),
+        ("Long reads on three nodes without copies", long, FRAGMENTS, (ENGRAM,), ()),
+        ("Short reads on three nodes without copies", short, FRAGMENTS, (ENGRAM,), ()),
         ("All reads, over the baseline", results, ENGRAM, (BASELINE,), ()),
     ):
         if side in sides and sides & set(others) and (found := ratios(reads, side, others)):
