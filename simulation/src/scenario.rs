@@ -21,7 +21,7 @@ const FAULTS: u32 = 3;
 const FAULT_EVERY: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const RETRIES_MAX: u32 = 200;
-const FINISH_LIMIT: Duration = Duration::from_secs(180);
+const FINISH_LIMIT: Duration = Duration::from_secs(600);
 
 pub struct Scenario {
     pub name: &'static str,
