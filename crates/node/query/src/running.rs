@@ -189,6 +189,7 @@ impl Running {
         statement: &Statement,
         batches: Batches,
     ) -> Result<R, Error> {
+        let began = self.store.link.seams().clock.monotonic();
         let mut outcome = self.attempt(statement, batches);
         self.store.allow_giving_up(false);
         if self.store.check_copies_suffice().is_err() {
@@ -196,7 +197,9 @@ impl Running {
             self.may_copy = false;
             outcome = self.attempt(statement, batches);
         } else if self.may_copy {
-            self.store.weigh_copies();
+            let is_lost = (outcome.as_ref()).is_err_and(|it| it.kind() == ErrorKind::Interrupted);
+            let lost = is_lost.then(|| self.store.link.seams().clock.monotonic() - began);
+            self.store.weigh_copies(lost.unwrap_or_default());
         }
         outcome
     }

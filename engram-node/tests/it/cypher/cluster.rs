@@ -457,6 +457,29 @@ async fn repeated_reads_run_on_copies() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_that_runs_out_of_time_has_copies_fetched() {
+    let cluster = Cluster::with_copy_memory(16 << 20).await;
+    let space = create(&cluster.root, "items", 3, 1).await;
+    space
+        .run("UNWIND range(1, 90) AS n CREATE (:Item {n: n})")
+        .await;
+    let endless = "MATCH (a:Item) UNWIND range(1, 1000000000000000) AS i
+                   WITH i WHERE i + a.n < 0 RETURN count(*)";
+    let hasty = cluster
+        .root
+        .with_deadline(std::time::Duration::from_secs(3));
+    assert!(hasty.space("items").query(endless).await.is_err());
+    let has_copied = async || {
+        let bytes = cluster.metric("engram_query_copied_bytes_total").await;
+        bytes.iter().any(|it| *it > 0).then_some(())
+    };
+    let clock = os::seams(RocksOptions::default()).clock;
+    until(&*clock, LIMIT, "nothing was copied", has_copied)
+        .await
+        .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn statements_run_where_the_data_is() {
     let cluster = Cluster::start().await;
     let mut spaces = Vec::new();

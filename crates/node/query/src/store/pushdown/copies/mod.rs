@@ -13,6 +13,7 @@ mod transfer;
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::seams::Seams;
@@ -28,7 +29,7 @@ use super::kept::Kept;
 use super::messages::{Answer, Question};
 use crate::store::EngineStore;
 
-/// A round, and a byte that fragments send, cost about as much as copying so many bytes.
+/// A round or a millisecond, and a byte that fragments send, cost about as much as copying so many bytes.
 const ROUND_BYTES: u64 = 256 << 10;
 const SENT_BYTE_BYTES: u64 = 8;
 /// What a copy costs beside its bytes.
@@ -185,8 +186,9 @@ impl EngineStore {
         Ok(has_all.then(|| Copied::new(parts.into(), None)))
     }
 
-    /// After a read that copies could have served. Fetches them once fragments have cost as much.
-    pub(crate) fn weigh_copies(&self) {
+    /// After a read that copies could have served. Fetches them once fragments have cost as much. A read that was
+    /// interrupted counts with the time that it has `lost`, since its last pages have reported no traffic.
+    pub(crate) fn weigh_copies(&self, lost: Duration) {
         let (snapshot, traffic) = (self.snapshot(), self.pushdown.traffic.take());
         let (copies, outlines) = (&self.link.queries().copies, self.pushdown.outlines.borrow());
         let remote = || (snapshot.parts.iter().zip(&*outlines)).filter(|it| it.0.is_remote());
@@ -206,6 +208,7 @@ impl EngineStore {
             let missing = remote().filter(|it| known.get(it.0.place.id).is_none());
             let price: u64 = missing.map(|it| it.1.copy_bytes as u64).sum();
             known.spent += traffic.rounds * ROUND_BYTES + traffic.bytes * SENT_BYTE_BYTES;
+            known.spent += lost.as_millis() as u64 * ROUND_BYTES;
             if known.spent >= price + START_BYTES.get() * remote().count() as u64 {
                 permit = Arc::clone(&copies.fetching).try_acquire_owned().ok();
                 known.spent *= u64::from(permit.is_none());
