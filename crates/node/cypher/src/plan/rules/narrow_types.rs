@@ -72,7 +72,9 @@ fn collect_types(
         Expr::HasLabels(subject, choice) => {
             return (is_own(subject) && collect_choice(choice, types)).then_some(());
         }
-        Expr::Logical(LogicalOp::Or, tests) => {
+        Expr::Lenient(test) => return collect_types(planner, test, slot, types),
+        // A branch of an `OR` is an `AND`, even of one test.
+        Expr::Logical(op, tests) if *op == LogicalOp::Or || tests.len() == 1 => {
             return tests
                 .iter()
                 .try_for_each(|it| collect_types(planner, it, slot, types));
