@@ -1,63 +1,71 @@
-"""A short read with Neo4j's Python driver over Bolt, beside the same with Engram's client."""
+"""Short reads over Bolt and gRPC, beside the same on FalkorDB. Each server has its usual client."""
 
 import argparse
 import random
 import tempfile
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import neo4j
+from falkordb import FalkorDB
+from live_graph import on_falkordb
+from live_graph.engine import FALKORDB, await_idle
 from runner.nodes import start_node
 from runner.report import print_header, print_row
-from runner.timing import Clock, Timer, milliseconds, turns, with_servers
+from runner.timing import Clock, Timer, processor_seconds, turns
 
 import engram_graph
 
 SPACE = "neo4j"
 WARM_UP = 300
+TURN_READS = 50
 READS = {
     "One node by a property": "MATCH (p:Person {id: $id}) RETURN p.name, p.born",
     "Its 10 neighbours": (
         "MATCH (:Person {id: $id})-[:KNOWS]->(f) RETURN f.id, f.name ORDER BY f.id"
     ),
 }
-Way = Callable[[str, int], list[tuple[Any, ...]]]
+BATCH_ROWS = 1_000
+LOADS = (
+    "UNWIND range($first, $last) AS id"
+    " CREATE (:Person {id: id, name: 'Person ' + toString(id), born: 1950 + id % 60})",
+    "UNWIND range($first, $last) AS id UNWIND range(1, 10) AS step"
+    " WITH id, (id + step * step) % $people AS other"
+    " MATCH (p:Person {id: id}) MATCH (f:Person {id: other}) CREATE (p)-[:KNOWS]->(f)",
+)
+Ask = Callable[[str, dict[str, int]], Any]
 
 
-def load(session: Any, people: int) -> None:
-    session.run(
-        "UNWIND range(0, $people - 1) AS id CALL (id) {"
-        " CREATE (:Person {id: id, name: 'Person ' + id, born: 1950 + id % 60})"
-        " } IN TRANSACTIONS OF 1000 ROWS",
-        people=people,
-    ).consume()
-    for step in range(1, 11):
-        session.run(
-            "MATCH (p:Person) CALL (p) {"
-            " MATCH (f:Person {id: (p.id + $offset) % $people}) CREATE (p)-[:KNOWS]->(f)"
-            " } IN TRANSACTIONS OF 1000 ROWS",
-            offset=step * step,
-            people=people,
-        ).consume()
+def load(ask: Ask, people: int) -> None:
+    ask("CREATE INDEX FOR (p:Person) ON (p.id)", {})
+    for text in LOADS:
+        for first in range(0, people, BATCH_ROWS):
+            last = min(first + BATCH_ROWS, people) - 1
+            ask(text, {"first": first, "last": last, "people": people})
 
 
-def measure(ways: dict[str, Way], text: str, ids: list[int], clock: Clock) -> dict[str, Timer]:
-    timers = {name: Timer(clock) for name in ways}
+def measure(ways: dict[str, tuple[Ask, Clock]], text: str, ids: list[int]) -> dict[str, Timer]:
+    """A turn has many reads, because a server may still work after it has answered."""
+    timers = {name: Timer(clock) for name, (_, clock) in ways.items()}
     answers: dict[int, object] = {}
-    for number, name in turns(ways, len(ids)):
-        if number == WARM_UP:
+    for number, name in turns(ways, len(ids) // TURN_READS):
+        if number == WARM_UP // TURN_READS:
             timers[name].reset()
-        rows = timers[name].call(partial(ways[name], text, ids[number]))
-        assert rows and rows == answers.setdefault(number, rows), (name, rows)
+        chosen = ids[number * TURN_READS :][:TURN_READS]
+        results = timers[name].run(partial(ways[name][0], text, {"id": it}) for it in chosen)
+        rows = [[tuple(row) for row in it] for it in results]
+        assert all(rows) and rows == answers.setdefault(number, rows), (name, rows)
     return timers
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
-    parser.add_argument("--people", type=int, default=10_000, help="at least 101")
+    parser.add_argument("falkordb", type=Path, help="the directory of its installation")
+    parser.add_argument("--people", type=int, default=60_000, help="at least 101")
     parser.add_argument("--reads", type=int, default=3_000, help="of each kind, in each way")
     arguments = parser.parse_args()
     with (
@@ -68,25 +76,31 @@ def main() -> None:
         ) as driver,
         driver.session(database=SPACE) as session,
         engram_graph.connect(node.client) as client,
+        on_falkordb.server(arguments.falkordb.resolve(), Path(scratch, "peer")) as (pid, port),
+        closing(FalkorDB(on_falkordb.HOST, port)) as peer,
     ):
-        load(session, arguments.people)
-        space = client.space(SPACE)
-        ways: dict[str, Way] = {
-            "Engram": lambda text, id: [tuple(it) for it in space.query(text, {"id": id})],
-            "Bolt, `session.run`": lambda text, id: [tuple(it) for it in session.run(text, id=id)],
-            "Bolt, `execute_query` (a transaction)": lambda text, id: [
-                tuple(it) for it in driver.execute_query(text, id=id, database_=SPACE).records
-            ],
+        space, graph = client.space(SPACE), peer.select_graph(SPACE)
+        ours, theirs = (partial(processor_seconds, it) for it in (node.pid, pid))
+        ways: dict[str, tuple[Ask, Clock]] = {
+            FALKORDB: (lambda text, given: graph.query(text, given).result_set, theirs),
+            "Bolt, `session.run`": (lambda text, given: list(session.run(text, given)), ours),
+            "Bolt, `execute_query` (a transaction)": (
+                lambda text, given: driver.execute_query(text, given, database_=SPACE).records,
+                ours,
+            ),
+            "gRPC": (lambda text, given: list(space.query(text, given)), ours),
         }
+        for ask, clock in list(ways.values())[:2]:
+            load(ask, arguments.people)
+            await_idle(clock)
         ids = random.Random(0).choices(range(arguments.people), k=WARM_UP + arguments.reads)
-        times = ("p50, ms", "p99, ms", "Processor ms")
-        print_header("Short reads", "Read", "Way", *times, "p50 to Engram's", "Processor ratio")
+        times = ("p50, µs", "p99, µs", "Server's processor µs")
+        print_header("Short reads", "Read", "Way", *times, "Processor ratio")
         for read, text in READS.items():
-            timers = measure(ways, text, ids, with_servers(node.pid))
-            base = timers["Engram"]
+            timers = measure(ways, text, ids)
             for way, it in timers.items():
-                ratios = f"{it.wall / base.wall:.2f}", f"{it.processor / base.processor:.2f}"
-                print_row(read, way, *milliseconds(it.wall, it.p99, it.processor), *ratios)
+                cells = (f"{seconds * 1e6:.0f}" for seconds in (it.wall, it.p99, it.processor))
+                print_row(read, way, *cells, f"{it.processor / timers[FALKORDB].processor:.2f}")
 
 
 if __name__ == "__main__":

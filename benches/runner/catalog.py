@@ -189,9 +189,9 @@ BENCHMARKS = {
         },
     ),
     "bolt": Benchmark(
-        "a short read over Bolt beside the same over gRPC",
-        "{python} benches/bolt/short_reads.py {bin}/engram",
-        needs=(Packages("Neo4j's driver", folder="bolt"),),
+        "short reads over Bolt and gRPC, beside FalkorDB",
+        "{python} benches/bolt/short_reads.py {bin}/engram {conda}",
+        needs=(Packages("Neo4j's driver, FalkorDB's client", folder="bolt"), FALKORDB),
     ),
     "spread": Benchmark(
         "a local spread beside a CSR loop, graph libraries, SQLite and PostgreSQL if installed",
