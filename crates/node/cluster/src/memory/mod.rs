@@ -168,5 +168,10 @@ mod tests {
             Some("--store-memory-bytes")
         );
         assert_eq!(named(Some(1 << 30), Some(1 << 29)), None);
+        let copies = MemoryOptions {
+            copy_memory_bytes: Some((1 << 29) + 1),
+            ..options(Some(1 << 30), None)
+        };
+        assert_eq!(copies.invalid().unwrap().0, "--copy-memory-bytes");
     }
 }

@@ -13,8 +13,8 @@ fn fetch(source: &CopySource<'_>) -> ColumnCopy {
 
 #[test]
 fn a_copy_follows_its_source() {
-    // How often a copy was fetched, and how often continued.
-    let mut counts = [0, 0];
+    // How often a copy was fetched, how often continued, and how often the unlogged changes did not fit one byte.
+    let mut counts = [0, 0, 0];
     for seed in 0..cases(12).cases {
         let (mut world, mut copies) = (World::new(seed), BTreeMap::new());
         for step in 0..60 {
@@ -35,8 +35,10 @@ fn a_copy_follows_its_source() {
             counts[usize::from(known.is_some())] += 1;
             let mut copy = known.unwrap_or_else(|| fetch(&source));
             loop {
-                copy.advance(&source.changes(copy.mark(), 500).unwrap())
-                    .unwrap();
+                let within = |bytes| source.changes(copy.mark(), bytes).unwrap();
+                counts[2] += usize::from(within(1).is_none());
+                let changes = within(500).or_else(|| within(1 << 20));
+                copy.advance(&changes.unwrap()).unwrap();
                 if copy.is_whole() {
                     break;
                 }
@@ -51,5 +53,8 @@ fn a_copy_follows_its_source() {
             copies.insert(target, copy);
         }
     }
-    assert!(counts[0] > 12 && counts[1] > counts[0], "{counts:?}");
+    assert!(
+        counts[0] > 12 && counts[1] > counts[0] && counts[2] > 0,
+        "{counts:?}"
+    );
 }

@@ -141,11 +141,16 @@ impl CopySource<'_> {
             .then(|| log.end() - mark.next + mark.unlogged.len())
     }
 
-    /// The oldest changes that a copy lacks, up to about so many bytes. It must have a [`Self::lag`].
+    /// The oldest changes that a copy lacks, up to about so many bytes. It must have a [`Self::lag`]. `None` if what
+    /// time and the overlay have changed takes more, since those changes come all at once.
     ///
     /// # Errors
     /// When storage cannot be read.
-    pub fn changes(&self, mark: &CopyMark, bytes_max: usize) -> Result<Vec<u8>, StorageError> {
+    pub fn changes(
+        &self,
+        mark: &CopyMark,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
         let (log, unlogged) = (self.log.1, self.unlogged());
         let (mut names, mut known) = (Names::default(), BTreeSet::new());
         let (mut nodes, mut edges, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, mark.next);
@@ -164,14 +169,17 @@ impl CopySource<'_> {
             Ok(size_of::<Subject>() + row_bytes.unwrap_or(0))
         };
         for subject in mark.unlogged.iter().chain(&unlogged) {
-            add(subject)?;
+            bytes += add(subject)?;
+            if bytes > bytes_max {
+                return Ok(None);
+            }
         }
-        let mut logged = Vec::from_iter(log.since(mark.next));
+        let (mut logged, mut bytes) = (Vec::from_iter(log.since(mark.next)), 0);
         while let Some(subject) = logged.pop_if(|_| bytes < bytes_max) {
             bytes += add(subject)?;
             next += 1;
         }
-        Ok(keys::encode(&Changes {
+        Ok(Some(keys::encode(&Changes {
             mark: CopyMark {
                 next,
                 seen: log.end(),
@@ -181,7 +189,7 @@ impl CopySource<'_> {
             names: names.encode(),
             nodes,
             edges,
-        }))
+        })))
     }
 
     fn node(

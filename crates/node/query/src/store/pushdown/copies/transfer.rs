@@ -82,8 +82,11 @@ impl EngineStore {
                     return Ok(Answer::Declined);
                 }
                 let rows = source.changes(mark, COPY_CHANGES_BYTES_MAX.get() / parts_per_node);
+                let Some(rows) = rows.map_err(fail)? else {
+                    return Ok(Answer::Declined);
+                };
                 CopyAnswer::Changes(Changes {
-                    rows: Blob(rows.map_err(fail)?),
+                    rows: Blob(rows),
                     schema: view.schema_digest(schema_hash(None)).map_err(fail)?,
                     has_id_properties: view.has_id_properties(),
                 })
