@@ -1,4 +1,4 @@
-//! `id()` of nodes and relationships whose hashes agree in their first 53 bits.
+//! Lookups by `id()`, also of nodes and relationships whose hashes agree in their first 53 bits.
 
 use engram_client::SpaceClient;
 use engram_cluster::os;
@@ -6,7 +6,7 @@ use engram_core::storage::RocksOptions;
 use engram_demo::harness::wait::until;
 use serde_json::{Value, json};
 
-use super::support::{Ask as _, Node, create, memory, merge};
+use super::support::{Ask, Node, create, memory, merge};
 use crate::rig::LIMIT;
 
 const TWINS: [&str; 2] = ["0b1eda966db2ba", "0170a25672ce07"];
@@ -151,5 +151,74 @@ pub async fn twins_are_told_apart_through_every_door(doors: &[SpaceClient]) {
 async fn the_younger_of_two_relationships_gets_another_id() {
     let node = Node::open().await;
     twins_are_told_apart_through_every_door(&[node.create("s").await]).await;
+    node.close().await;
+}
+
+/// Looks up the ids, and compares the rows with those of a scan. Returns how many there are.
+async fn count_by_id(asked: &impl Ask, ids: &Value) -> usize {
+    let text = |id: &str| {
+        format!(
+            "UNWIND {ids} AS i MATCH (a)-[r]->(b) WHERE {id} = i RETURN i, a.n, r.n, b.n ORDER BY i"
+        )
+    };
+    let plan = asked.run(&format!("EXPLAIN {}", text("id(r)"))).await.plan;
+    assert!(plan.iter().any(|it| it.name == "RelationshipByIdSeek"));
+    let rows = asked.rows(&text("id(r)")).await;
+    assert_eq!(rows, asked.rows(&text("id(r) + 0")).await);
+    rows.as_array().unwrap().len()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_relationship_is_looked_up_by_its_id() {
+    const ALL: &str = "MATCH ()-[r]->() RETURN id(r)";
+    const PARALLELS: &str =
+        "MATCH (a:A), (b:A {n: (a.n + 1) % 20}) CREATE (a)-[:R {n: 1}]->(b), (a)-[:R {n: 2}]->(b)";
+    let node = Node::open().await;
+    let space = create(&node, "s", 3, 1).await;
+    space
+        .run("UNWIND range(0, 19) AS n CREATE (:A {n: n})")
+        .await;
+    space.run(PARALLELS).await;
+    // The first relationships are then in the bases, and the later ones are not.
+    let node = node.restart().await;
+    let space = node.with_deadline(LIMIT).space("s");
+    let stored = space.column(ALL).await;
+    assert_eq!(count_by_id(&space, &stored).await, 40);
+    space.run(PARALLELS).await;
+    let all = space.column(ALL).await;
+    assert_eq!(count_by_id(&space, &all).await, 80);
+    assert_eq!(
+        count_by_id(&space, &json!([-1, 0, 0.5, "x", null])).await,
+        0
+    );
+    assert_eq!(count_by_id(&space.scope("other"), &all).await, 0);
+    space.run("MATCH (:A)-[r {n: 1}]->() DELETE r").await;
+    assert_eq!(count_by_id(&space, &all).await, 40);
+
+    let transaction = space.begin().await.unwrap();
+    transaction.run("MATCH (a:A {n: 0}) DETACH DELETE a").await;
+    let created = transaction.column("CREATE ()-[r:R]->() RETURN id(r)").await;
+    assert_eq!(count_by_id(&transaction, &all).await, 36);
+    assert_eq!(count_by_id(&transaction, &created).await, 1);
+    transaction.rollback().await.unwrap();
+
+    // A lookup conflicts with the loss of what it has found, and with the arrival of what it has missed.
+    let (delete, create) = (
+        "MATCH ()-[r:S]->() DELETE r",
+        "MATCH (a:A {n: 1}) CREATE (a)-[r:S]->(a) RETURN id(r)",
+    );
+    let id = space.column(create).await;
+    for (count, write, conflicts) in [
+        (1, "MATCH (a:A {n: 9}) CREATE (a)-[:R]->(a)", false),
+        (1, delete, true),
+        (0, create, true),
+    ] {
+        let transaction = space.begin().await.unwrap();
+        let text = format!("MATCH ()-[r]->() WHERE id(r) IN {id} RETURN count(r)");
+        assert_eq!(transaction.one(&text).await, count);
+        transaction.run("CREATE (:Found)").await;
+        space.run(write).await;
+        assert_eq!(transaction.commit().await.is_err(), conflicts, "{write}");
+    }
     node.close().await;
 }

@@ -109,6 +109,12 @@ impl<'a> Executor<'a> {
             (LookupKey::RelationshipElementId, Value::String(id)) => {
                 self.graph.relationship_by_element_id(id)?.into()
             }
+            (LookupKey::RelationshipId, Value::Int(id)) => {
+                self.graph.relationship_by_id(*id)?.into()
+            }
+            (LookupKey::RelationshipId, Value::Float(id)) => {
+                self.graph.relationship_by_id(*id as i64)?.into()
+            }
             (LookupKey::RelationshipProperty { kind, key }, _)
                 if let Some(test) = self.property_test(lookup, value)? =>
             {

@@ -70,7 +70,9 @@ fn name(op: &Op, is_read: &[bool]) -> &'static str {
         Op::Scan(_) => "AllNodesScan",
         Op::Lookup(it) => match it.by {
             LookupKey::Node | LookupKey::NodeElementId | LookupKey::NodeId => "NodeByIdSeek",
-            LookupKey::Relationship | LookupKey::RelationshipElementId => "RelationshipByIdSeek",
+            LookupKey::Relationship
+            | LookupKey::RelationshipElementId
+            | LookupKey::RelationshipId => "RelationshipByIdSeek",
             LookupKey::RelationshipProperty { .. } => "RelationshipIndexSeek",
         },
         Op::Ends(_) => "RelationshipEnds",

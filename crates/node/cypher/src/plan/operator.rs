@@ -221,6 +221,7 @@ pub(crate) enum LookupKey {
     NodeId,
     Relationship,
     RelationshipElementId,
+    RelationshipId,
     RelationshipProperty { kind: Token, key: Token },
 }
 

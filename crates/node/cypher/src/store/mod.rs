@@ -239,6 +239,15 @@ pub trait Store {
 
     fn relationship_by_element_id(&self, element_id: &str) -> Result<Option<RelationshipId>>;
 
+    /// Whether [`Self::relationship_by_id`] may be called. Otherwise the statement scans.
+    fn finds_relationship_ids(&self) -> bool {
+        false
+    }
+
+    fn relationship_by_id(&self, _id: i64) -> Result<Option<RelationshipId>> {
+        unreachable!("the store finds no relationship by its id")
+    }
+
     fn ends(&self, relationship: RelationshipId) -> Result<Ends>;
 
     /// A property or one of [`RELATIONSHIP_FIELDS`]; null if it is absent.

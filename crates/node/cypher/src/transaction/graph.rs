@@ -29,7 +29,6 @@ pub(crate) struct Buffer {
     /// The same by both ends, so that a `MERGE` at a hub does not read all of the hub's relationships.
     pub(super) pairs: FxHashMap<(NodeId, NodeId), Vec<(Direction, Neighbor)>>,
     pub(super) created_nodes: FxHashMap<Arc<str>, NodeId>,
-    pub(super) created_nodes_by_id: FxHashMap<i64, NodeId>,
     pub(super) created_relationships: FxHashMap<Arc<str>, RelationshipId>,
     /// The tokens of `NODE_FIELDS` and `RELATIONSHIP_FIELDS`, from the first write on.
     pub(super) node_fields: Vec<Token>,

@@ -86,6 +86,8 @@ pub(super) struct Records {
     by_label: FxHashMap<Token, Postings>,
     /// A key is indexed from its first lookup on.
     by_value: RefCell<FxHashMap<Token, ValueIndex>>,
+    /// The created entities by `id()`, among so many records. A lookup adds the later ones.
+    by_id: RefCell<(FxHashMap<i64, u64>, usize)>,
     /// Records written since the constraints were last checked.
     unchecked: Vec<usize>,
     has_deletions: bool,
@@ -132,6 +134,14 @@ impl Records {
     #[inline]
     pub fn is_deleted(&self, handle: u64) -> bool {
         self.has_deletions && self.get(handle).is_some_and(|it| it.deleted)
+    }
+
+    /// The entity that was last created with this `id()`.
+    pub(crate) fn created_with(&self, id: i64) -> Option<u64> {
+        let (handles, covered) = &mut *self.by_id.borrow_mut();
+        let added = &self.list[std::mem::replace(covered, self.list.len())..];
+        handles.extend((added.iter()).filter_map(|it| Some((it.identity.as_ref()?.id, it.handle))));
+        handles.get(&id).copied()
     }
 
     /// The handles of the deleted entities that are in the store.

@@ -99,12 +99,10 @@ impl Store for Graph<'_> {
     }
 
     fn node_by_id(&self, id: i64) -> Result<Option<NodeId>> {
-        Ok(
-            self.live_node(match self.buffer.created_nodes_by_id.get(&id) {
-                Some(&node) => Some(node),
-                None => self.store.node_by_id(id)?,
-            }),
-        )
+        Ok(self.live_node(match self.buffer.nodes.created_with(id) {
+            Some(node) => Some(NodeId(node)),
+            None => self.store.node_by_id(id)?,
+        }))
     }
 
     fn count_nodes(&self, label: Option<Token>) -> Result<Option<u64>> {
@@ -279,6 +277,18 @@ impl Store for Graph<'_> {
         let found = match self.buffer.created_relationships.get(element_id) {
             Some(&relationship) => Some(relationship),
             None => self.store.relationship_by_element_id(element_id)?,
+        };
+        Ok(found.filter(|it| !self.buffer.relationships.is_deleted(it.0)))
+    }
+
+    fn finds_relationship_ids(&self) -> bool {
+        self.store.finds_relationship_ids()
+    }
+
+    fn relationship_by_id(&self, id: i64) -> Result<Option<RelationshipId>> {
+        let found = match self.buffer.relationships.created_with(id) {
+            Some(relationship) => Some(RelationshipId(relationship)),
+            None => self.store.relationship_by_id(id)?,
         };
         Ok(found.filter(|it| !self.buffer.relationships.is_deleted(it.0)))
     }

@@ -143,7 +143,6 @@ impl Graph<'_> {
         let element_id = Value::String(identity.element_id.clone());
         self.put(entity, at, id_field, Some(element_id))?;
         self.buffer.created_nodes.insert(identity.element_id, node);
-        self.buffer.created_nodes_by_id.insert(identity.id, node);
         self.counters.nodes_created += 1;
         for &label in labels {
             self.set_label(node, label, true)?;

@@ -399,6 +399,8 @@ pub struct Caches {
     pub pairs: FxHashMap<[MemoryHash; 2], Vec<Relation>>,
     /// By labels and key.
     pub tables: FxHashMap<(Vec<Token>, Token), Table>,
+    /// By `id()`, the edges that the bases lack, as far as a lookup has numbered them. And how many of each part that is.
+    pub new_edges: (FxHashMap<i64, u32>, Vec<usize>),
     pub looked_up: super::looked_up::LookedUp,
     /// Bytes held by these caches.
     pub bytes: usize,
@@ -455,6 +457,11 @@ impl Caches {
     pub fn clear(&mut self) {
         (self.records, self.embeddings, self.edges, self.neighbors) = Default::default();
         (self.tables, self.by_value, self.stored_by_value, self.bytes) = Default::default();
-        (self.looked_up, self.pairs, self.trimmed_bytes) = Default::default();
+        (
+            self.looked_up,
+            self.pairs,
+            self.new_edges,
+            self.trimmed_bytes,
+        ) = Default::default();
     }
 }

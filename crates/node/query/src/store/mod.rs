@@ -495,6 +495,14 @@ impl Store for EngineStore {
         self.find_relationship(element_id)
     }
 
+    fn finds_relationship_ids(&self) -> bool {
+        self.can_find_edge_numbers()
+    }
+
+    fn relationship_by_id(&self, id: i64) -> Result<Option<RelationshipId>> {
+        self.relationship_by_number(id)
+    }
+
     fn ends(&self, relationship: RelationshipId) -> Result<Ends> {
         Ok(self.handles.borrow_mut().ends(relationship))
     }

@@ -340,9 +340,10 @@ impl EngineStore {
     }
 
     pub(super) fn find_relationship(&self, element_id: &str) -> Result<Option<RelationshipId>> {
-        let Some(key) = key_in(element_id) else {
-            return Ok(None);
-        };
+        key_in(element_id).map_or(Ok(None), |it| self.relationship_with(&it))
+    }
+
+    pub(super) fn relationship_with(&self, key: &EdgeKey) -> Result<Option<RelationshipId>> {
         let node = |hash| {
             let places = Vec::from_iter((0..self.snapshot().parts.len()).map(|part| (part, hash)));
             let known = self.caches.borrow().looked_up.by_id.get(&hash).copied();
@@ -359,6 +360,12 @@ impl EngineStore {
         let (Some(from), Some(to)) = (node(key.from)?, node(key.to)?) else {
             return Ok(None);
         };
+        if let Some(direct) = &self.direct {
+            let (part, view, _) = direct.view.locate(from.0 as u32);
+            self.observe_in(part, || Observation::Between(key.from, key.to));
+            let edge = view.find_edge(key).map(|it| direct.view.handle(part, it));
+            return Ok(edge.map(|it| RelationshipId(it.into())));
+        }
         let is_there = self
             .between(self.place_of(from), key.to)?
             .contains(&key.relation);

@@ -4,6 +4,7 @@ mod boundary;
 mod bulk;
 mod copy;
 mod crossings;
+mod edge_hashes;
 mod embeddings;
 mod expansion;
 mod incoming;
@@ -66,6 +67,7 @@ pub struct Summaries {
     counts: Mutex<Vec<(Vec<Name>, usize)>>,
     boundary: boundary::Boundary,
     crossings: Mutex<Vec<Arc<crossings::Crossings>>>,
+    edge_hashes: OnceLock<edge_hashes::EdgeHashes>,
     labels: Mutex<Vec<labels::LabelBitmap>>,
     rankings: Mutex<Vec<ranking::Ranking>>,
     pub(super) embeddings: Mutex<Option<Arc<embeddings::EmbeddingColumn>>>,

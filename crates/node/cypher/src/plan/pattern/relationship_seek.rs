@@ -69,6 +69,13 @@ impl Emitter<'_, '_> {
                 }
                 (Attribute::Entity, _) => LookupKey::Relationship,
                 (Attribute::ElementId, _) => LookupKey::RelationshipElementId,
+                (Attribute::Id, _)
+                    if !has_start
+                        && fact.relation.is_equality()
+                        && sources.graph.finds_relationship_ids() =>
+                {
+                    LookupKey::RelationshipId
+                }
                 (Attribute::Property(key), &[kind]) if !has_start => {
                     let is_indexed = self.is_indexed(kind, key)?;
                     let is_served = match fact.relation.is_equality() {
