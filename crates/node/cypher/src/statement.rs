@@ -169,7 +169,7 @@ impl Prepared {
                     graph,
                     options,
                     &self.procedures,
-                    (&self.text, mode),
+                    (&self.text, &self.statement),
                     sink,
                 )
             }

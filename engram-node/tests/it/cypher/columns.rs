@@ -1,6 +1,4 @@
 //! Statements that read columns in batches answer as they do row by row, and a commit validates what they have read.
-//!
-//! `PROFILE` takes no shortcut of the executor, and uses one thread.
 
 use engram_client::{SpaceClient, types as v1};
 use engram_cluster::os;
@@ -10,6 +8,9 @@ use serde_json::{Value, json};
 
 use super::support::{Ask, Node, associate, dissociate, edge, memory, table};
 use crate::rig::LIMIT;
+
+/// It takes no shortcut of the executor, and uses one thread.
+const ROW_BY_ROW: &str = "CYPHER batches=off";
 
 /// More than a batch, and than the first page of a scan.
 const NODES: usize = 700;
@@ -226,7 +227,7 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a:B) RETURN COLLECT { MATCH (b:All {plain: a.plain}) WHERE b.n IN [a.n, 13] AND b.g IS NOT NULL RETURN b.n }",
 ];
 
-/// Pairs with the same rows. The first takes a shortcut of the planner or the store, which `PROFILE` takes too.
+/// Pairs with the same rows. The first takes a shortcut of the planner or the store, which `ROW_BY_ROW` takes too.
 const EQUIVALENTS: &[[&str; 2]] = &[
     [
         "MATCH (a) WHERE a.plain >= 0 RETURN sum(a.n)",
@@ -345,7 +346,7 @@ async fn change(space: &SpaceClient, size: usize, random: &mut StdRng) {
 
 /// The rows with their tags, or the error. The statement begins at the same position in each mode.
 async fn answer(asked: &impl Ask, mode: &str, text: &str) -> Result<Value, [String; 2]> {
-    let text = format!("{mode:7}\n{text}");
+    let text = format!("{mode:0$}\n{text}", ROW_BY_ROW.len());
     match Box::pin(asked.ask(text.as_str().into())).await {
         Ok(response) => Ok(table(&response, v1::Value::to_json)),
         Err(error) => Err([error.code, error.message]),
@@ -421,7 +422,7 @@ async fn compare(
     });
     for rule in rules.chain(SHORTCUTS.iter().copied()) {
         let text = generate(rule, random);
-        let expected = answer(space, "PROFILE", &text).await;
+        let expected = answer(space, ROW_BY_ROW, &text).await;
         assert_eq!(
             answer(space, "", &text).await,
             expected,
@@ -431,7 +432,7 @@ async fn compare(
             let write = WRITES.choose(random).unwrap();
             assert_eq!(
                 answer_after(space, write, "", &text).await,
-                answer_after(space, write, "PROFILE", &text).await,
+                answer_after(space, write, ROW_BY_ROW, &text).await,
                 "after {write}: {text}"
             );
         }
@@ -545,6 +546,40 @@ async fn batches_give_the_rows_and_errors_of_running_row_by_row() {
         Box::pin(compare(&scope, Some(&pack.scope("small")), 30, random)).await;
         node.close().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn profile_counts_the_rows_of_batches_threads_and_shortcuts() {
+    engram_cypher::share_small_scans();
+    let node = Node::open().await;
+    add(
+        &node.create("s").await,
+        &format!("range(0, {NODES} - 1)"),
+        NODES,
+    )
+    .await;
+    let node = node.restart().await;
+    let space = node.with_deadline(LIMIT).space("s");
+    space.run("MATCH (a) RETURN count(a)").await;
+    let counts = async |prefix: &str, text: &str| {
+        let plan = space.run(&format!("{prefix} PROFILE {text}")).await.plan;
+        Vec::from_iter(plan.into_iter().map(|it| (it.name, it.rows.unwrap())))
+    };
+    for text in [
+        "MATCH (a:All)-[:S]-(b)-[:R]-(c) WHERE c.n > a.n RETURN sum(c.n)",
+        "MATCH (a:A) OPTIONAL MATCH (a)-[:S]->(b) RETURN a.n, b.n",
+        "MATCH (a:All) RETURN sum(COUNT { (a)-[:S]->(b) WHERE b.n > 9 })",
+    ] {
+        assert_eq!(
+            counts("", text).await,
+            counts(ROW_BY_ROW, text).await,
+            "{text}"
+        );
+    }
+    let top = "MATCH (a:All) RETURN a.n ORDER BY a.n LIMIT 3";
+    assert_eq!(counts(ROW_BY_ROW, top).await[0].1, NODES as u64);
+    assert!(counts("", top).await[0].1 < 30);
+    node.close().await;
 }
 
 const NEW_EDGE: &str = "MATCH (a:A {n: 30}), (b:B {n: 31}) CREATE (a)-[:R]->(b)";

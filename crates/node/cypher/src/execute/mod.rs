@@ -37,6 +37,8 @@ mod transactions;
 mod value_join;
 mod writes;
 
+use std::cell::Cell;
+
 use rustc_hash::FxHashMap;
 
 use self::batch::Consumer;
@@ -61,7 +63,7 @@ use crate::plan::operator::{Op, Operator};
 use crate::plan::{self, Program};
 use crate::procedures::Signature;
 use crate::store::{Columns, Neighbor};
-use crate::syntax::ast::Mode;
+use crate::syntax::ast::{Mode, Statement};
 use crate::transaction::Graph;
 use crate::value::{NodeId, Regexes, Value};
 
@@ -101,7 +103,7 @@ struct Input<'p> {
 
 struct Executor<'a> {
     graph: Graph<'a>,
-    /// The store's columns, without the transaction's writes. `PROFILE` does without them.
+    /// The store's columns, without the transaction's writes.
     columns: Option<&'a dyn Columns>,
     budget: &'a Budget<'a>,
     options: &'a Options<'a>,
@@ -138,7 +140,7 @@ struct Executor<'a> {
     /// Of the statement. Empty in a fragment or an inner statement.
     text: &'a str,
     /// The rows of each operator, under `PROFILE`.
-    row_counts: Option<Vec<u64>>,
+    row_counts: Option<Vec<Cell<u64>>>,
 }
 
 pub(crate) fn run_program<'a>(
@@ -146,19 +148,21 @@ pub(crate) fn run_program<'a>(
     graph: Graph<'a>,
     options: &'a Options<'a>,
     procedures: &'a [Signature],
-    (text, mode): (&'a str, Mode),
+    (text, statement): (&'a str, &Statement),
     sink: Option<&dyn RowSink>,
 ) -> Result<Outcome> {
     let mut outcome = Outcome {
         columns: program.columns.iter().map(|it| it.0.clone()).collect(),
         ..Outcome::default()
     };
-    let mut executor = Executor::new(program, graph, options, procedures);
+    let (mut executor, mode) = (
+        Executor::new(program, graph, options, procedures),
+        statement.mode,
+    );
     executor.text = text;
+    executor.columns.take_if(|_| statement.is_row_by_row);
     if mode == Mode::Profile {
-        executor.row_counts = Some(vec![0; program.operator_count]);
-    } else {
-        executor.columns = executor.graph.store.columns();
+        executor.start_counting();
     }
     if mode != Mode::Explain {
         let partitions = executor.graph.store.partitions();
@@ -172,9 +176,10 @@ pub(crate) fn run_program<'a>(
         outcome.counters = executor.graph.counters;
     }
     if mode != Mode::Run {
+        let rows = (mode == Mode::Profile).then(|| executor.counted_rows());
         let traffic = executor.pushdown.map(|it| it.describe());
-        let rows = executor.row_counts.as_deref();
-        outcome.plan = Some(plan::explain(program, rows, &traffic.unwrap_or_default()));
+        let added = traffic.unwrap_or_default();
+        outcome.plan = Some(plan::explain(program, rows.as_deref(), &added));
     }
     Ok(outcome)
 }
@@ -187,7 +192,7 @@ impl<'a> Executor<'a> {
         procedures: &'a [Signature],
     ) -> Self {
         Self {
-            columns: None,
+            columns: graph.store.columns(),
             budget: graph.budget,
             computed_joins: Cache::new(graph.budget),
             edge_tables: Cache::new(graph.budget),
@@ -214,6 +219,29 @@ impl<'a> Executor<'a> {
             running_operators: 0,
             text: "",
             row_counts: None,
+        }
+    }
+
+    fn start_counting(&mut self) {
+        self.row_counts = Some(vec![Cell::new(0); self.program.operator_count]);
+    }
+
+    #[inline]
+    fn count_rows(&self, operator: &Operator, rows: usize) {
+        if let Some(counts) = &self.row_counts {
+            counts[operator.number].update(|it| it + rows as u64);
+        }
+    }
+
+    /// By the number of the operator. Empty unless it counts.
+    fn counted_rows(&self) -> Vec<u64> {
+        self.row_counts.iter().flatten().map(Cell::get).collect()
+    }
+
+    /// Adds what another executor has counted.
+    fn add_counted_rows(&self, rows: &[u64]) {
+        for (count, rows) in self.row_counts.iter().flatten().zip(rows) {
+            count.update(|it| it + rows);
         }
     }
 
@@ -267,9 +295,7 @@ impl<'a> Executor<'a> {
             };
             let mut table = Table::new(self.budget, slots.len());
             let _ = self.run_stage(input, &mut |it| table.save(&it.row, slots))?;
-            if let Some(counts) = &mut self.row_counts {
-                counts[plan[at].number] += table.len() as u64;
-            }
+            self.count_rows(&plan[at], table.len());
             self.vacate(plan.get(at))?;
             source = Some((table, slots));
             plan = &plan[at + 1..];
@@ -326,9 +352,7 @@ impl<'a> Executor<'a> {
             return self.operate((&last.op, next), input, sink);
         }
         self.operate((&last.op, next), input, &mut |it| {
-            it.row_counts
-                .iter_mut()
-                .for_each(|counts| counts[last.number] += 1);
+            it.count_rows(last, 1);
             sink(it)
         })
     }

@@ -75,9 +75,9 @@ impl<'a> Executor<'a> {
             .and_then(|it| it.first_nodes(&labels, (key, sort.keys[0].1), count))
         {
             let mut state = Sorting::new(self.budget, sort, end, None);
-            self.feed_nodes(pipeline.start.slot, &first, pipeline.steps, &mut state)?;
+            self.feed_nodes(pipeline.operators, &first, &mut state)?;
             if state.table.len() >= end {
-                self.feed_nodes(pipeline.start.slot, &written, pipeline.steps, &mut state)?;
+                self.feed_nodes(pipeline.operators, &written, &mut state)?;
                 return self.vacate(input.consumer).map(|()| Some(state.table));
             }
             count = count.saturating_mul(RANKED_GROWTH);

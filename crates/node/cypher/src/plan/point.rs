@@ -18,7 +18,7 @@ pub struct Point<'s> {
 
 /// `None` unless the first clause has one pattern of one node, and nothing else looks at the graph.
 pub(crate) fn point_of<'s>(statement: &'s ast::Statement, parameters: &Map) -> Option<Point<'s>> {
-    let (Mode::Run, Body::Query(query)) = (statement.mode, &statement.body) else {
+    let (Mode::Run | Mode::Profile, Body::Query(query)) = (statement.mode, &statement.body) else {
         return None;
     };
     let [part] = &query.parts[..] else {
@@ -163,7 +163,7 @@ mod tests {
             "MATCH (n:A {k: 1}) MATCH (m) RETURN m",
             "MATCH (n:A {k: 1}) RETURN 1 + COUNT { (m) }",
             "MATCH (n:A {k: 1}) DELETE n",
-            "PROFILE MATCH (n:A {k: 1}) RETURN n",
+            "EXPLAIN MATCH (n:A {k: 1}) RETURN n",
         ] {
             assert_eq!(described(text), None, "{text}");
         }

@@ -97,7 +97,6 @@ impl<'a> Executor<'a> {
         let graph = Graph::new(self.graph.store, &mut buffer, &budget, limits)?;
         let mut dry = Executor::new(self.program, graph, &options, &[]);
         (dry.columns, dry.worker, dry.is_dry) = (self.columns, self.worker, true);
-        dry.row_counts.clone_from(&self.row_counts);
         dry.constants.clone_from(&self.constants);
         let mut again = Vec::new();
         pending.reverse();

@@ -20,7 +20,7 @@ use crate::syntax::ast::{ArithmeticOp, ComparisonOp, LogicalOp, PredicateOp, Una
 use crate::temporal::cell_component;
 use crate::transaction::{Entity, widen};
 use crate::value::cell::{order_alike, plain};
-use crate::value::{NodeId, Value, operators};
+use crate::value::{NodeId, Types, Value, operators};
 
 /// The longest list that each row of a batch searches from its start.
 const SEARCHED_LENGTH_MAX: usize = 256;

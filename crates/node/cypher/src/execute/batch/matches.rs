@@ -130,6 +130,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             let rows = self.true_rows(condition, &batch)?;
             batch.retain(&rows);
         }
+        self.count_rows_of_each(&plan[..plan.len() - rest.len()], batch.len);
         let Some((first, rest)) = rest.split_first() else {
             for origin in batch.nodes(self.row.len() - 1)? {
                 counts[*origin as usize] += 1;
@@ -167,14 +168,15 @@ impl<'a: 'v, 'v> Executor<'a> {
             *visits_left = visits_left
                 .checked_sub(visited)
                 .filter(|_| visited <= VISITED_DEGREE_MAX.get())?;
-            self.add_chains(
-                rest,
-                batch.expanded((hop, self.is_read), &found, 0..visited),
-                visits_left,
-                counts,
-            )?;
+            let expanded = batch.expanded((hop, self.is_read), &found, 0..visited);
+            self.count_rows(first, expanded.len);
+            self.add_chains(rest, expanded, visits_left, counts)?;
         }
         Some(())
+    }
+
+    fn count_rows_of_each(&self, operators: &[Operator], rows: usize) {
+        operators.iter().for_each(|it| self.count_rows(it, rows));
     }
 
     pub(super) fn subquery_cells(
@@ -183,8 +185,6 @@ impl<'a: 'v, 'v> Executor<'a> {
         batch: &Batch<'v>,
     ) -> Option<Vec<Cell<'v>>> {
         let cell: fn(u32) -> Cell<'v> = match subquery.result {
-            // `PROFILE` counts the rows of its operators.
-            _ if self.row_counts.is_some() => return None,
             SubqueryResult::Exists => |count| Cell::Boolean(count > 0),
             SubqueryResult::Count => |count| Cell::Integer(count.into()),
             SubqueryResult::Collect(_) | SubqueryResult::First(_) => return None,
@@ -192,7 +192,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         let (
             before,
             [
-                Operator {
+                expand @ Operator {
                     op: Op::Expand(hop, _),
                     ..
                 },
@@ -214,6 +214,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         };
         let (nodes, mut flags) = (batch.nodes(hop.from)?, vec![true; batch.len]);
         self.flag_rows(before, batch, &mut flags)?;
+        let starts = flags.iter().filter(|it| **it).count();
         let nodes = Vec::from_iter(
             nodes
                 .iter()
@@ -224,7 +225,9 @@ impl<'a: 'v, 'v> Executor<'a> {
             direction: hop.direction,
             types: &hop.types,
         };
+        let listed = std::cell::Cell::new(0);
         let test = |found: &Expansion, flags: &mut [bool]| {
+            listed.update(|it| it + flags.len());
             self.flag_rows(
                 after,
                 &batch.expanded((hop, self.is_read), found, 0..flags.len()),
@@ -239,7 +242,14 @@ impl<'a: 'v, 'v> Executor<'a> {
             Target::Check(slot) => {
                 self.count_passing((&nodes, Some(batch.nodes(slot)?)), way, test)
             }
-        };
-        Some(counts?.into_iter().map(cell).collect())
+        }?;
+        if self.row_counts.is_some() {
+            let matches = counts.iter().map(|it| *it as usize).sum();
+            let before = &subquery.plan[..subquery.plan.len() - rest.len() - 1];
+            self.count_rows_of_each(before, starts);
+            self.count_rows(expand, listed.get().max(matches));
+            self.count_rows_of_each(rest, matches);
+        }
+        Some(counts.into_iter().map(cell).collect())
     }
 }

@@ -3,7 +3,7 @@
 //! A batch holds a column for each slot that those operators have filled. Other slots are read from the current row. If
 //! an expression cannot be computed on the columns of a batch, the ordinary evaluator takes that batch row by row.
 //!
-//! What must hold: the rows, their order and the first error are those of running row by row, as `PROFILE` does.
+//! What must hold: the rows, their order and the first error are those of running row by row (`CYPHER batches=off`).
 
 mod dry_run;
 mod expressions;
@@ -241,6 +241,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                 let nodes = it.next_nodes(&mut candidates, size)?;
                 for batch in Batch::of_nodes(pipeline.start.slot, &nodes) {
                     it.budget.work(batch.len)?;
+                    it.count_rows(&pipeline.operators[0], batch.len);
                     proceed!(it.produce_batches(pipeline.steps, &batch, sink));
                 }
                 if nodes.len() < size {
@@ -265,13 +266,8 @@ impl<'a: 'v, 'v> Executor<'a> {
         input: Input<'v>,
         consumer: &mut dyn Consumer<'a, 'v>,
     ) -> Result<()> {
-        if let Some(Pipeline {
-            before,
-            start,
-            steps,
-        }) = self.scanned(input)
-        {
-            self.consume(before, |it| it.feed_scan(start, steps, consumer))
+        if let Some(pipeline) = self.scanned(input) {
+            self.consume(pipeline.before, |it| it.feed_scan(&pipeline, consumer))
         } else if let Some(pipeline) = self.gathered(input) {
             let _ = self.gather(&pipeline, BATCH_ROWS.get(), &mut |it, steps, batch| {
                 it.feed_steps(steps, batch, consumer)
@@ -282,16 +278,25 @@ impl<'a: 'v, 'v> Executor<'a> {
         }
     }
 
-    /// Gives a consumer the rows that the steps make of these nodes.
+    /// Gives a consumer the rows that a pipeline's operators make of these nodes of its scan.
     pub(super) fn feed_nodes(
         &mut self,
-        slot: Slot,
+        operators: &'v [Operator],
         nodes: &[u32],
-        steps: &'v [Operator],
         consumer: &mut dyn Consumer<'a, 'v>,
     ) -> Result<()> {
-        for batch in Batch::of_nodes(slot, nodes) {
+        let Some((
+            first @ Operator {
+                op: Op::Scan(scan), ..
+            },
+            steps,
+        )) = operators.split_first()
+        else {
+            unreachable!("the pipeline starts from a scan")
+        };
+        for batch in Batch::of_nodes(scan.slot, nodes) {
             self.budget.work(batch.len)?;
+            self.count_rows(first, batch.len);
             let _ = self.feed_steps(steps, &batch, consumer)?;
         }
         Ok(())
@@ -304,22 +309,25 @@ impl<'a: 'v, 'v> Executor<'a> {
         first: &Batch<'v>,
         consumer: &mut dyn Consumer<'a, 'v>,
     ) -> Result<Flow> {
-        let (steps, items) = match steps.split_last() {
-            // `PROFILE` counts the rows of the projection.
-            Some((last, before))
-                if let Op::Project(items) = &last.op
-                    && self.row_counts.is_none()
-                    && !self.step_of(last).is_some_and(|it| it.1.is_nested) =>
-            {
-                (before, &items[..])
-            }
-            _ => (steps, &[][..]),
+        let Some((
+            last @ Operator {
+                op: Op::Project(items),
+                ..
+            },
+            before,
+        )) = (steps.split_last()).filter(|it| !self.step_of(it.0).is_some_and(|it| it.1.is_nested))
+        else {
+            return self.produce_batches(steps, first, &mut |it, mut batch| {
+                consumer.thin(it, &[], &mut batch);
+                it.feed_batch(batch, consumer)
+            });
         };
-        self.produce_batches(steps, first, &mut |it, mut batch| {
+        self.produce_batches(before, first, &mut |it, mut batch| {
             consumer.thin(it, items, &mut batch);
             match batch.len {
                 0 => Ok(Flow::Continue),
                 _ => it.project_batch(items, batch, &mut |it, batch| {
+                    it.count_rows(last, batch.len);
                     it.feed_batch(batch, consumer)
                 }),
             }
@@ -331,7 +339,9 @@ impl<'a: 'v, 'v> Executor<'a> {
         mut batch: Batch<'v>,
         consumer: &mut dyn Consumer<'a, 'v>,
     ) -> Result<Flow> {
-        consumer.take_batch(self, &mut batch)?;
+        if batch.len > 0 {
+            consumer.take_batch(self, &mut batch)?;
+        }
         self.each_row(&batch, &mut |it| {
             consumer.take_row(it).map(|()| Flow::Continue)
         })

@@ -57,12 +57,6 @@ impl<'a: 'v, 'v> Executor<'a> {
         })
     }
 
-    pub(super) fn count_rows(&mut self, operator: &Operator, rows: usize) {
-        if let Some(counts) = &mut self.row_counts {
-            counts[operator.number] += rows as u64;
-        }
-    }
-
     fn operate_on_batch(
         &mut self,
         operator: &'v Operator,

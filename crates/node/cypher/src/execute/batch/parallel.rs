@@ -9,7 +9,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::Consumer;
+use super::{Consumer, Pipeline};
 use crate::budget::Budget;
 use crate::error::Result;
 use crate::execute::Executor;
@@ -72,17 +72,18 @@ pub(in crate::execute) struct Partial {
     pub values: Vec<Value>,
     pub aggregators: Vec<Aggregator>,
     pub totals: Vec<i64>,
+    /// Under `PROFILE`.
+    pub row_counts: Vec<u64>,
 }
 
 impl<'a: 'v, 'v> Executor<'a> {
     /// Gives a consumer all rows that the steps make of a scan.
     pub(super) fn feed_scan(
         &mut self,
-        scan: &Scan,
-        steps: &'v [Operator],
+        pipeline: &Pipeline<'v, &'v Scan>,
         consumer: &mut dyn Consumer<'a, 'v>,
     ) -> Result<()> {
-        let mut candidates = self.candidates(scan)?;
+        let (mut candidates, operators) = (self.candidates(pipeline.start)?, pipeline.operators);
         let (work_before, bytes_before) = (self.budget.work_done(), self.budget.bytes_left());
         // The evaluator takes the first rows, until constants and the bound of a sort are known.
         let (mut size, mut scanned, mut may_share) = (
@@ -92,7 +93,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         );
         loop {
             let nodes = self.next_nodes(&mut candidates, size)?;
-            self.feed_nodes(scan.slot, &nodes, steps, consumer)?;
+            self.feed_nodes(operators, &nodes, consumer)?;
             if nodes.len() < size {
                 return Ok(());
             }
@@ -103,12 +104,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             let kept = bytes_before.saturating_sub(self.budget.bytes_left()) as u64;
             if may_share && size == MEASURED_NODES.get() && kept <= room && self.pieces() > 1 {
                 let piece_nodes = (PIECE_WORK.get() as u64 * scanned).div_ceil(work) as usize;
-                while self.share_round(
-                    (&mut candidates, piece_nodes),
-                    scan.slot,
-                    steps,
-                    consumer,
-                )? {}
+                while self.share_round((&mut candidates, piece_nodes), operators, consumer)? {}
                 may_share = false;
             }
         }
@@ -128,8 +124,7 @@ impl<'a: 'v, 'v> Executor<'a> {
     fn share_round(
         &mut self,
         (candidates, piece_nodes): (&mut Nodes<'_>, usize),
-        slot: Slot,
-        steps: &'v [Operator],
+        operators: &'v [Operator],
         consumer: &mut dyn Consumer<'a, 'v>,
     ) -> Result<bool> {
         let wanted = self.pieces().max(1) * piece_nodes;
@@ -137,21 +132,22 @@ impl<'a: 'v, 'v> Executor<'a> {
         let (count, mut goes_on) = (nodes.len() / piece_nodes, nodes.len() == wanted);
         let Some(task) = consumer.task().filter(|_| count > 1) else {
             return self
-                .feed_nodes(slot, &nodes, steps, consumer)
+                .feed_nodes(operators, &nodes, consumer)
                 .map(|()| goes_on && count == 1);
         };
         let pieces = Vec::from_iter(nodes.chunks(nodes.len().div_ceil(count)));
         let (partials, bytes_before) = (
-            self.run_pieces(&task, slot, &pieces, steps),
+            self.run_pieces(&task, operators, &pieces),
             self.budget.bytes_left(),
         );
         let mut can_merge = true;
         for (nodes, partial) in pieces.into_iter().zip(partials) {
             if let Some(partial) = partial.into_inner().filter(|_| can_merge) {
                 self.budget.work(nodes.len())?;
+                self.add_counted_rows(&partial.row_counts);
                 consumer.merge(self, partial)?;
             } else {
-                self.feed_nodes(slot, nodes, steps, consumer)?;
+                self.feed_nodes(operators, nodes, consumer)?;
                 (can_merge, goes_on) = (consumer.task().is_some(), false);
             }
         }
@@ -164,9 +160,8 @@ impl<'a: 'v, 'v> Executor<'a> {
     fn run_pieces(
         &self,
         task: &Task<'_>,
-        slot: Slot,
+        operators: &[Operator],
         pieces: &[&[u32]],
-        steps: &[Operator],
     ) -> Vec<OnceLock<Partial>> {
         let (partials, mut held) = (
             Vec::from_iter(pieces.iter().map(|_| OnceLock::new())),
@@ -178,6 +173,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             self.options.limits,
             self.running_operators,
         );
+        let counts_rows = self.row_counts.is_some();
         let run = |piece: &Piece<'_>| -> Result<Partial> {
             let mut options = Options::new(now, &|| 0);
             (options.interrupt, options.limits) = (piece.interrupt, limits);
@@ -185,14 +181,13 @@ impl<'a: 'v, 'v> Executor<'a> {
             let (budget, mut buffer) = (Budget::new(&options), Buffer::default());
             let graph = Graph::new(piece.store, &mut buffer, &budget, options.limits)?;
             let mut executor = Executor::new(program, graph, &options, &[]);
-            (
-                executor.columns,
-                executor.running_operators,
-                executor.is_piece,
-            ) = (piece.store.columns(), depth, true);
+            (executor.running_operators, executor.is_piece) = (depth, true);
+            if counts_rows {
+                executor.start_counting();
+            }
             executor.row.clone_from(row);
             executor.constants.clone_from(constants);
-            executor.run_task(task, slot, pieces[piece.number], steps)
+            executor.run_task(task, operators, pieces[piece.number])
         };
         if let Some(columns) = self.columns
             && held.grow(pieces.len() * PIECE_BYTES).is_ok()
@@ -209,9 +204,8 @@ impl<'a: 'v, 'v> Executor<'a> {
     fn run_task(
         &mut self,
         task: &Task<'v>,
-        slot: Slot,
+        operators: &'v [Operator],
         nodes: &[u32],
-        steps: &'v [Operator],
     ) -> Result<Partial> {
         let mut consumer: Box<dyn Consumer<'a, 'v> + 'v> = match *task {
             Task::Aggregate(aggregate) => Box::new(Aggregating::new(
@@ -225,7 +219,10 @@ impl<'a: 'v, 'v> Executor<'a> {
             }
             Task::Collect(slots) => Box::new(Collecting::new(self.budget, slots)),
         };
-        self.feed_nodes(slot, nodes, steps, &mut *consumer)?;
-        Ok(consumer.take_partial())
+        self.feed_nodes(operators, nodes, &mut *consumer)?;
+        Ok(Partial {
+            row_counts: self.counted_rows(),
+            ..consumer.take_partial()
+        })
     }
 }

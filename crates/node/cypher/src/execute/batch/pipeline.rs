@@ -24,6 +24,8 @@ pub(in crate::execute) struct Pipeline<'p, S> {
     /// Where the batches come from.
     pub start: S,
     pub steps: &'p [Operator],
+    /// The steps, after the scan if it starts from one.
+    pub operators: &'p [Operator],
 }
 
 /// The slots that hold columns of handles.
@@ -283,6 +285,7 @@ impl Executor<'_> {
             before,
             start,
             steps,
+            operators: &input.operators[at..],
         })
     }
 
@@ -304,6 +307,7 @@ impl Executor<'_> {
                 before: input.up_to(at),
                 start,
                 steps,
+                operators: steps,
             })
         })
     }

@@ -332,9 +332,8 @@ impl<'a> Executor<'a> {
             traffic.rounds += now.rounds - before.rounds;
             traffic.bytes += now.bytes - before.bytes;
         }
-        let counts = self.row_counts.iter_mut().flatten();
-        for (count, rows) in counts.zip(records.row_counts()) {
-            *count += if ended == Ended::Declined { 0 } else { *rows };
+        if ended != Ended::Declined {
+            self.add_counted_rows(records.row_counts());
         }
         Ok(ended)
     }

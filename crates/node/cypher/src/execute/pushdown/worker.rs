@@ -103,18 +103,17 @@ pub(crate) fn run_fragment(
     };
     worker.add_steps(fragment.steps());
     worker.add_steps(fragment.shared_consumer().map_or(&[], std::slice::from_ref));
-    let store = graph.store;
     let mut executor = Executor::new(program, graph, options, &[]);
-    (executor.columns, executor.worker) = (store.columns(), Some(&worker));
+    executor.worker = Some(&worker);
     if mode == Mode::Profile {
-        executor.row_counts = Some(vec![0; program.operator_count]);
+        executor.start_counting();
     }
     let rows = Rows {
         values: inputs,
         count: rows,
     };
     executor.fill_page(&worker, task.form, rows)?;
-    Ok(executor.row_counts.unwrap_or_default())
+    Ok(executor.counted_rows())
 }
 
 fn slots_as_exprs(slots: &[Slot]) -> impl Iterator<Item = Expr> {

@@ -13,7 +13,7 @@ use crate::plan::{FIXED_VALUES_MAX, Planner};
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::Relation;
 use crate::store::{Direction, Predicate, Selection, Store, Test, Token};
-use crate::syntax::ast::{Bounds, ComparisonOp, Mode};
+use crate::syntax::ast::{Bounds, ComparisonOp};
 use crate::value::Value;
 
 /// A smaller label is taken to have this many nodes. The statement may be about to fill it, and an index lookup must
@@ -174,14 +174,11 @@ impl Planner<'_> {
         {
             node.scanned = AVOIDED_SCAN_ROWS;
         }
-        let counts = match (start, self.sources.mode) {
-            (Some(_), Mode::Run) => pattern
-                .edges
-                .iter()
+        let counts = match start {
+            Some(_) => (pattern.edges.iter())
                 .map(|it| guess_relationships(it, &nodes))
                 .collect(),
-            (Some(_), _) => self.relationship_counts(pattern, &mut nodes)?,
-            (None, _) => {
+            None => {
                 self.infer_labels(pattern, &mut nodes)?;
                 self.relationship_counts(pattern, &mut nodes)?
             }

@@ -38,7 +38,7 @@ const ONE_DATABASE: &str = "a statement runs on one database, since there are no
 
 impl Parser<'_> {
     fn statement(&mut self) -> Result<Statement> {
-        let mode = self.prefixes()?;
+        let (mode, is_row_by_row) = self.prefixes()?;
         self.database = self.use_clause()?;
         let body = if self.at_transactions() {
             Body::Query(self.transactions()?)
@@ -56,6 +56,7 @@ impl Parser<'_> {
         match self.kind() {
             TokenKind::End => Ok(Statement {
                 mode,
+                is_row_by_row,
                 database: self.database.take(),
                 body,
             }),
@@ -88,9 +89,10 @@ impl Parser<'_> {
         }
     }
 
-    /// `EXPLAIN` or `PROFILE`, and `CYPHER 5 runtime=slotted`, whose options choose nothing here.
-    fn prefixes(&mut self) -> Result<Mode> {
-        let mut mode = Mode::Run;
+    /// `EXPLAIN` or `PROFILE`, and `CYPHER 5 runtime=slotted`, where Neo4j's options choose nothing. Also tells whether
+    /// it has `batches=off`.
+    fn prefixes(&mut self) -> Result<(Mode, bool)> {
+        let (mut mode, mut is_row_by_row) = (Mode::Run, false);
         loop {
             if mode == Mode::Run && self.skip("EXPLAIN") {
                 mode = Mode::Explain;
@@ -101,12 +103,13 @@ impl Parser<'_> {
                     self.advance();
                 }
                 while self.kind() == TokenKind::Word && self.at_ahead(1, "=") {
+                    is_row_by_row |= self.at("BATCHES") && self.at_ahead(2, "OFF");
                     self.advance();
                     self.advance();
                     self.identifier("the value of the option")?;
                 }
             } else {
-                return Ok(mode);
+                return Ok((mode, is_row_by_row));
             }
         }
     }
