@@ -237,7 +237,7 @@ fn a_key_finds_as_many_nodes_with_a_label_as_without() {
         "UNWIND range(1, 100) AS i CREATE (:A {id: i})-[:R]->(:B {id: -i})",
     );
     for label in ["", ":A"] {
-        let text = format!("EXPLAIN MATCH (a{label} {{id: 1}})-[:R]->(b) RETURN b");
+        let text = format!("EXPLAIN MATCH (c)<-[:R]-(a{label} {{id: 1}})-[:R]->(b) RETURN b");
         let plan = read(&store, &text).plan.unwrap();
         assert_eq!(plan.last().unwrap().estimated_rows.round(), 1.0, "{text}");
     }
