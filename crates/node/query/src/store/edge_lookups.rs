@@ -11,8 +11,8 @@ use engram_core::transaction::{KeyGroup, Observation, ValueTest};
 use engram_core::types::EdgeKey;
 use engram_core::value::Cell;
 use engram_cypher::schema::EntityKind;
-use engram_cypher::store::{Columns, Direction, Expansion, Selection, Test, Token, Way};
-use engram_cypher::{RelationshipId, Result, Store as _, Value};
+use engram_cypher::store::{Columns, Direction, Expansion, Nodes, Selection, Test, Token, Way};
+use engram_cypher::{NodeId, RelationshipId, Result, Store as _, Value};
 
 use super::EngineStore;
 use super::by_value::{INDEXED_FROM, Table, few_of, runs_in};
@@ -23,7 +23,8 @@ use super::lookups::{FIRST_PAGE_NODES, passes, value_test};
 /// The stored edges that a scan lists at a time.
 const PAGE_EDGES: planted::Limit = planted::limit(1_024, 4);
 
-pub type EdgeTable = Table<RelationshipId>;
+/// Each with its position in the order of keys.
+pub type EdgeTable = Table<(usize, RelationshipId)>;
 /// Stored edges, whose ends need not exist, with their parts.
 pub type StoredEdgeTable = Table<(usize, EdgeKey)>;
 
@@ -103,6 +104,10 @@ impl EngineStore {
         test: &Test,
     ) -> Result<Option<Vec<RelationshipId>>> {
         let (most, unready) = match (test.values(), &self.direct) {
+            // An earlier range was wide, and its table serves this one for less.
+            (None, Some(_)) if self.caches.borrow().by_value.contains_key(&(kind, key)) => {
+                return Ok(None);
+            }
             (Some(_), _) => (usize::MAX, Unready::Required),
             (None, None) => (usize::MAX, Unready::Awaited),
             (None, Some(_)) => (few_of(self.estimate_all(Some(kind))?), Unready::Awaited),
@@ -112,23 +117,28 @@ impl EngineStore {
         entries.map(|it| self.relationships_among(&it)).transpose()
     }
 
-    /// At least the relationships that pass. Those of a range are in the order of the index.
+    /// At least the relationships that pass, in the order of their keys, as the index gives them.
     fn scan_by_value(&self, name: (Token, Token), test: &Test) -> Result<Vec<RelationshipId>> {
         // A table pays only from the second lookup on.
         let is_first = self.caches.borrow_mut().searched_edges.insert(name);
-        let (plain, is_range) = (value_test(test), test.values().is_none());
+        let plain = value_test(test);
         if is_first && self.direct.is_some() && plain != ValueTest::Exists {
-            return self.search_edge_column(name, &plain, is_range);
+            return self.search_edge_column(name, &plain);
         }
         let table = self.edge_table(name)?;
         let mut found = Vec::from_iter(runs_in(&table, test).into_iter().flatten().map(|it| it.1));
-        if is_range {
-            let keyed = found.iter().map(|it| Ok((self.key_of(*it)?.1, *it)));
-            let mut keyed = keyed.collect::<Result<Vec<_>>>()?;
-            keyed.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-            found = keyed.into_iter().map(|it| it.1).collect();
+        found.sort_unstable_by_key(|it| it.0);
+        Ok(found.into_iter().map(|it| it.1).collect())
+    }
+
+    /// The next nodes of a scan of all. Only a short scan is not in the order of hashes by itself.
+    fn next_sources(&self, nodes: &mut Nodes<'_>) -> Result<Vec<NodeId>> {
+        self.link.check_interrupt()?;
+        let mut sources = (nodes.take(FIRST_PAGE_NODES.get())).collect::<Result<Vec<_>>>()?;
+        if sources.len() < FIRST_PAGE_NODES.get() {
+            sources.sort_by_key(|it| self.place_of(*it).1);
         }
-        Ok(found)
+        Ok(sources)
     }
 
     /// At least the relationships that pass. Observes the ends of each such edge, also those that are missing.
@@ -186,12 +196,10 @@ impl EngineStore {
         self.account().map(|()| table)
     }
 
-    /// In the order of a scan of their sources, or if `is_by_key` in that of their keys.
     fn search_edge_column(
         &self,
         (kind, key): (Token, Token),
         test: &ValueTest,
-        is_by_key: bool,
     ) -> Result<Vec<RelationshipId>> {
         let (mut nodes, mut found) = (self.scan(self.lookup_of(&[]), Vec::new()), Vec::new());
         let way = Way {
@@ -199,17 +207,11 @@ impl EngineStore {
             types: &[kind],
         };
         loop {
-            self.link.check_interrupt()?;
-            let batch = (nodes.by_ref().take(FIRST_PAGE_NODES.get())).map(|it| Ok(it?.0 as u32));
-            let (mut batch, mut expansion) =
-                (batch.collect::<Result<Vec<u32>>>()?, Expansion::default());
+            let batch = Vec::from_iter(self.next_sources(&mut nodes)?.iter().map(|it| it.0 as u32));
             if batch.is_empty() {
                 return Ok(found);
             }
-            // Only a short scan is not in the order of hashes.
-            if is_by_key && batch.len() < FIRST_PAGE_NODES.get() {
-                batch.sort_by_key(|it| self.lent().view.hash(*it));
-            }
+            let mut expansion = Expansion::default();
             Columns::expand(self, &batch, 0, way, usize::MAX, &mut expansion);
             let edges = &expansion.relationships;
             let cells = edges.iter().zip(self.relationship_cells(edges, key));
@@ -223,17 +225,22 @@ impl EngineStore {
             return Ok(Arc::clone(table));
         }
         let (mut entries, mut found) = (Vec::new(), Vec::new());
-        for node in self.nodes(&Selection::default())? {
-            self.link.check_interrupt()?;
-            self.neighbors(node?, Direction::Outgoing, &[kind], &mut found)?;
-            for it in found.drain(..) {
-                let value = self.relationship_property(it.relationship, key)?;
-                if !value.is_null() {
-                    entries.push((value.index_key(), it.relationship));
+        let mut nodes = self.nodes(&Selection::default())?;
+        while let sources = self.next_sources(&mut nodes)?
+            && !sources.is_empty()
+        {
+            for node in sources {
+                self.link.check_interrupt()?;
+                self.neighbors(node, Direction::Outgoing, &[kind], &mut found)?;
+                for it in found.drain(..) {
+                    let value = self.relationship_property(it.relationship, key)?;
+                    if !value.is_null() {
+                        entries.push((value.index_key(), (entries.len(), it.relationship)));
+                    }
                 }
             }
         }
-        entries.sort_by_key(|it| it.0);
+        entries.sort_unstable_by_key(|it| it.0);
         let table = EdgeTable::from(entries);
         {
             let mut caches = self.caches.borrow_mut();
