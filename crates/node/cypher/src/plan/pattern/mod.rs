@@ -184,10 +184,18 @@ impl<'q> Planner<'q> {
         later: &'q [Clause],
         ignores_duplicates: bool,
     ) -> Result<()> {
-        if let ClauseKind::Match(it) = &run[0].kind
-            && let Selector::Counted { count, groups } = it.patterns[0].selector
-        {
-            return self.select(it, count, groups);
+        if let ClauseKind::Match(it) = &run[0].kind {
+            let selector = it.patterns[0].selector;
+            if let Selector::Counted { count, groups } = selector {
+                return self.select(it, (count, groups), None);
+            }
+            if let Some(is_reversed) = super::rules::search_from_start::apply(self, it, later)? {
+                return self.select(
+                    it,
+                    (1, selector == Selector::AllShortest),
+                    Some(is_reversed),
+                );
+            }
         }
         let is_random = run.iter().any(analysis::clause_is_random);
         let mut pattern = Pattern::new(self, ignores_duplicates && !is_random);

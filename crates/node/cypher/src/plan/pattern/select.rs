@@ -9,7 +9,7 @@ use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{Hop, Op, PathParts, Segment, Select, Target};
 use crate::plan::{Planner, unsupported};
 use crate::store::Direction;
-use crate::syntax::ast::{self, Bounds, Link};
+use crate::syntax::ast::{self, Bounds, ComparisonOp, Link};
 
 /// Which slots have their values when the search starts.
 struct Known {
@@ -51,11 +51,12 @@ fn single_edge(slot: Slot, direction: Direction, span: ast::Span) -> Edge {
 }
 
 impl<'q> Planner<'q> {
+    /// `is_reversed` is given if the other end is known to be free.
     pub(super) fn select(
         &mut self,
         clause: &'q ast::Match,
-        count: u64,
-        groups: bool,
+        (count, groups): (u64, bool),
+        is_reversed: Option<bool>,
     ) -> Result<()> {
         let path = &clause.patterns[0];
         let (mut nodes, mut ends) = (Pattern::new(self, false), Pattern::new(self, false));
@@ -78,10 +79,11 @@ impl<'q> Planner<'q> {
             let mut own = before.iter().chain(&after).filter(|it| !it.tests_labels());
             slot < ends.first_slot || own.any(|it| it.facts.iter().any(|fact| fact.slot == slot))
         };
-        let is_reversed = !is_narrowed(left) && is_narrowed(right);
+        let has_end = is_reversed.is_none() && is_narrowed(right);
+        let is_reversed = is_reversed.unwrap_or_else(|| has_end && !is_narrowed(left));
         let known = Known {
             first_slot: ends.first_slot,
-            ends: match (is_reversed, is_narrowed(right)) {
+            ends: match (is_reversed, has_end) {
                 (true, _) => vec![right],
                 (false, true) => vec![left, right],
                 (false, false) => vec![left],
@@ -127,6 +129,8 @@ impl<'q> Planner<'q> {
                 on_node: self.place_all(known.take(&mut before, Some(to))),
             });
         }
+        // `shortestPath` has no path from a node back to itself.
+        let excludes_cycles = path.filters_before_selection && segments[0].repeat.bounds.min > 0;
         self.scale_rows(count as f64);
         let op = Op::Select(Box::new(Select {
             segments,
@@ -137,6 +141,11 @@ impl<'q> Planner<'q> {
             groups,
         }));
         self.push(op, |it| it.source(path.span));
+        if excludes_cycles {
+            let [left, right] = [left, right].map(|it| Expr::Slot(self.read(it)));
+            let differ = Expr::Comparison(Box::new(left), vec![(ComparisonOp::NotEqual, right)]);
+            self.push(Op::Filter(vec![differ]), |_| "the ends differ".to_owned());
+        }
         if let Some(predicate) = clause.predicate.as_ref().filter(|_| !after.is_empty()) {
             let op = Op::Filter(self.place_all(after));
             self.push(op, |it| it.source(predicate.span));

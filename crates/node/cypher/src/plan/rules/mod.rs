@@ -15,6 +15,8 @@ mod narrow_types;
 mod push_filters;
 /// Applied to each subquery and `OPTIONAL MATCH`, once it is planned.
 pub(crate) mod reuse_results;
+/// Applied to each `MATCH` of a shortest path, before its pattern is built.
+pub(super) mod search_from_start;
 mod start_at_key;
 mod stream_batches;
 

@@ -123,3 +123,24 @@ fn steps_are_tested_as_the_whole_path_would_be() {
         ],
     );
 }
+
+#[test]
+fn the_shortest_paths_to_a_free_end_cost_one_search() {
+    let result = "RETURN count(*), sum(length(p))";
+    let pairs = [
+        (
+            "SHORTEST 1 (a:P {n: 7})-[:KNOWS]-{2}(b)",
+            "SHORTEST 1 (a:P {n: 7})(()-[:KNOWS]-()){2}(b)",
+        ),
+        (
+            "allShortestPaths((b:P)-[:KNOWS*]->(a:P)) WHERE a.name ENDS WITH 'p7' AND a <> b",
+            "ALL SHORTEST (b:P)(()-[:KNOWS]->())+(a:P {n: 7}) WHERE a <> b",
+        ),
+        (
+            "shortestPath((a:P {n: 7})-[:KNOWS*]-(b:P))",
+            "SHORTEST 1 (a:P {n: 7})(()-[:KNOWS]-())+(b:P) WHERE a <> b",
+        ),
+    ];
+    let pairs = pairs.map(|it| [it.0, it.1].map(|it| format!("MATCH p = {it} {result}")));
+    assert_no_cliff(&pairs.each_ref().map(|it| (&*it[0], &*it[1])));
+}
