@@ -8,7 +8,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::execute::{run_command, run_fragment, run_program};
 use crate::options::Options;
 use crate::outcome::{Outcome, PlanNode};
-use crate::plan::{self, Program, Sources};
+use crate::plan::{self, Inputs, Plans, Program, Sources};
 use crate::procedures::{PERIODIC_PREFIX, Procedure, Signature};
 use crate::store::Store;
 use crate::store::pushdown::{Part, Partitions, Task};
@@ -17,13 +17,14 @@ use crate::syntax::ast::{self, Body, ClauseKind, CommandKind, Mode};
 use crate::transaction::{Buffer, Graph};
 use crate::value::Value;
 
-/// A parsed and checked statement. It depends on no store and no parameters, so it can be cached by its text.
+/// A parsed and checked statement, with its latest plans. It serves any store and any parameters.
 #[derive(Debug)]
 pub struct Prepared {
     text: String,
     shape: OnceLock<Arc<str>>,
     statement: ast::Statement,
     checked: Checked,
+    pub(crate) plans: Plans,
     /// The caller's procedures, if the statement can reach them.
     procedures: Vec<Signature>,
 }
@@ -47,6 +48,7 @@ pub fn prepare(text: &str, procedures: &[Signature]) -> Result<Prepared> {
         },
         statement,
         checked,
+        plans: Plans::default(),
     })
 }
 
@@ -158,10 +160,11 @@ impl Prepared {
         if let Some(name) = self.parameters().iter().find(is_missing) {
             return Err(plan::missing_parameter(name));
         }
-        let sources = self.sources(&graph, options);
+        let inputs = Inputs::new(&graph, &options.parameters);
+        let sources = self.sources(&inputs, graph.budget, options);
         match &self.statement.body {
             Body::Query(query) => {
-                let program = plan_with(graph.store.partitions(), (query, sources))?;
+                let program = self.plan_with(graph.store.partitions(), (query, sources))?;
                 // Rows show nodes as they are at the end of the statement, so only a read can hand them over earlier.
                 let sink = options.sink.filter(|_| !self.would_write());
                 run_program(
@@ -188,15 +191,20 @@ impl Prepared {
     }
 
     /// Plans it for a procedure that runs it within another statement.
-    pub(crate) fn plan_nested(&self, graph: &Graph<'_>, options: &Options<'_>) -> Result<Program> {
+    pub(crate) fn plan_nested(
+        &self,
+        graph: &Graph<'_>,
+        options: &Options<'_>,
+    ) -> Result<Arc<Program>> {
         match &self.statement.body {
             Body::Query(query) if self.statement.mode == Mode::Run && self.database().is_none() => {
+                let inputs = Inputs::new(graph, &options.parameters);
                 let sources = Sources {
                     follows_deletion: graph.counters.nodes_deleted > 0
                         || graph.counters.relationships_deleted > 0,
-                    ..self.sources(graph, options)
+                    ..self.sources(&inputs, graph.budget, options)
                 };
-                plan::plan_query(query, sources)
+                self.plans.get(query, sources)
             }
             _ => Err(Error::new(
                 ErrorKind::Semantic,
@@ -206,11 +214,15 @@ impl Prepared {
         }
     }
 
-    fn sources<'q>(&'q self, graph: &'q Graph<'_>, options: &'q Options<'_>) -> Sources<'q> {
+    fn sources<'q>(
+        &'q self,
+        inputs: &'q Inputs<'q>,
+        budget: &'q Budget<'q>,
+        options: &Options<'_>,
+    ) -> Sources<'q> {
         Sources {
-            graph,
-            budget: graph.budget,
-            parameters: &options.parameters,
+            inputs,
+            budget,
             procedures: &self.procedures,
             text: &self.text,
             writes: self.would_write(),
@@ -237,7 +249,8 @@ impl Prepared {
         };
         let (budget, mut buffer) = (Budget::new(options), Buffer::default());
         let graph = Graph::new(store, &mut buffer, &budget, options.limits)?;
-        let program = plan::plan_query(query, self.sources(&graph, options))?;
+        let inputs = Inputs::new(&graph, &options.parameters);
+        let program = plan::plan_query(query, self.sources(&inputs, &budget, options))?;
         run_fragment(&program, (graph, part), options, rows, self.statement.mode)
     }
 
@@ -253,21 +266,24 @@ impl Prepared {
             children: Vec::new(),
         }
     }
-}
 
-fn plan_with<'q>(
-    partitions: Option<&dyn Partitions>,
-    (query, sources): (&'q ast::Query, Sources<'q>),
-) -> Result<Program> {
-    let Some(partitions) = partitions else {
-        return plan::plan_query(query, sources);
-    };
-    if sources.mode == Mode::Profile {
-        partitions.count_traffic();
+    fn plan_with<'q>(
+        &self,
+        partitions: Option<&dyn Partitions>,
+        (query, sources): (&'q ast::Query, Sources<'q>),
+    ) -> Result<Arc<Program>> {
+        let Some(partitions) = partitions else {
+            return self.plans.get(query, sources);
+        };
+        if sources.mode == Mode::Profile {
+            partitions.count_traffic();
+        }
+        let mut program = None;
+        partitions.plan(&mut || plan::plan_query(query, sources).map(|it| program = Some(it)))?;
+        Ok(Arc::new(
+            program.unwrap_or_else(|| unreachable!("the planner has run")),
+        ))
     }
-    let mut program = None;
-    partitions.plan(&mut || plan::plan_query(query, sources).map(|it| program = Some(it)))?;
-    Ok(program.unwrap_or_else(|| unreachable!("the planner has run")))
 }
 
 /// The `OPTIONS` of a command.

@@ -114,8 +114,8 @@ impl<'a> Executor<'a> {
         let Op::Sort(sort) = later.find(|it| !passes(it))? else {
             return None;
         };
-        let rows = |bound: &Expr| match bound {
-            Expr::Constant(Value::Int(count)) => usize::try_from(*count).ok(),
+        let rows = |bound: &Expr| match bound.given(&self.options.parameters)? {
+            Value::Int(count) => usize::try_from(*count).ok(),
             _ => None,
         };
         let skip = sort.window.skip.as_ref().map_or(Some(0), rows)?;

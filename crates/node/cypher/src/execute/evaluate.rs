@@ -29,6 +29,9 @@ impl Executor<'_> {
         match expr {
             Expr::Slot(slot) => Ok(self.row[*slot].clone()),
             Expr::Constant(value) => Ok(value.clone()),
+            Expr::Parameter(position, _) => {
+                Ok(self.options.parameters.entries()[*position].1.clone())
+            }
             Expr::Property(target, key) => self.property(target, key),
             _ => self.compute(expr),
         }
@@ -36,7 +39,9 @@ impl Executor<'_> {
 
     fn compute(&mut self, expr: &Expr) -> Result<Value> {
         match expr {
-            Expr::Slot(_) | Expr::Constant(_) | Expr::Property(..) => self.evaluate(expr),
+            Expr::Slot(_) | Expr::Constant(_) | Expr::Parameter(..) | Expr::Property(..) => {
+                self.evaluate(expr)
+            }
             Expr::Take(slot) => Ok(std::mem::take(&mut self.row[*slot])),
             Expr::Once(slot, expr) => self.once(*slot, expr),
             Expr::Index(target, index) => self.index(target, index),

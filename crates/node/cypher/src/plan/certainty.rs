@@ -17,11 +17,12 @@ impl Planner<'_> {
             all.iter().map(|it| self.known_value(it)).collect()
         };
         match expr {
-            Expr::Constant(value) => Some(value.clone()),
+            Expr::Constant(_) | Expr::Parameter(..) => self.sources.inputs.value(expr),
             Expr::Once(_, it) => self.known_value(it),
             Expr::List(items) => Value::list(values(items)?).ok(),
-            Expr::Unary(UnaryOp::IsNull, it) => Some(self.known_value(it)?.is_null().into()),
-            Expr::Unary(UnaryOp::IsNotNull, it) => Some((!self.known_value(it)?.is_null()).into()),
+            Expr::Unary(op @ (UnaryOp::IsNull | UnaryOp::IsNotNull), it) => {
+                Some(((self.known_type(it)? == Types::NULL) == (*op == UnaryOp::IsNull)).into())
+            }
             Expr::Unary(UnaryOp::Not, it) => Some(self.known_truth(it)?.map(|it| !it).into()),
             Expr::Comparison(left, rest) if let [(op, right)] = &rest[..] => {
                 Some(compare(&self.known_value(left)?, *op, &self.known_value(right)?).into())
@@ -41,15 +42,21 @@ impl Planner<'_> {
                     && !function.is_random()
                     && !function.is_of_library() =>
             {
-                let now = self.sources.now_unix_nanos;
+                let (arguments, now) = (values(arguments)?, self.sources.now_unix_nanos);
+                // The function may read the clock.
+                self.sources.inputs.tie_to_this_run();
                 let context = Context::new(now, &|| 0, KNOWN_VALUE_BYTES_MAX);
-                function.call(&values(arguments)?, &context).ok()
+                function.call(&arguments, &context).ok()
             }
             _ => None,
         }
     }
 
-    /// The same for a predicate. The inner `None` is null.
+    fn known_type(&self, expr: &Expr) -> Option<Types> {
+        (expr.given_type()).or_else(|| Some(Types::of(&self.known_value(expr)?)))
+    }
+
+    /// The value of a predicate. The inner `None` is null.
     pub(super) fn known_truth(&self, expr: &Expr) -> Option<Option<bool>> {
         operators::truth(&self.known_value(expr)?).ok()
     }
@@ -75,7 +82,7 @@ impl Planner<'_> {
         };
         let is_sure_test = match expr {
             Expr::Slot(slot) => return Some(self.slots[*slot].types),
-            Expr::Constant(_) | Expr::Once(..) => return Some(Types::of(&self.known_value(expr)?)),
+            _ if expr.is_constant() => return self.known_type(expr),
             Expr::Property(target, _) => {
                 return (self.surely_is(target, readable.or(Types::MAP))).then_some(Types::ANY);
             }

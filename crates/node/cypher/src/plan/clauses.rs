@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::procedures::{Procedure, Signature, listing_columns};
 use crate::syntax::analysis;
 use crate::syntax::ast::{self, Clause, ClauseKind, Selector};
-use crate::value::{Types, Value};
+use crate::value::Types;
 
 /// The estimated length of a list that is not known yet, and the estimated rows of a procedure.
 pub(super) const UNKNOWN_LENGTH: f64 = 10.0;
@@ -34,7 +34,7 @@ impl<'q> Planner<'q> {
                 self.barrier(self.slots.len())?;
             }
             self.frame.clause_start = self.slots.len();
-            if self.sources.graph.wants_prefetch() {
+            if self.sources.inputs.wants_prefetch() {
                 self.frame.clause_inputs = self.live_slots(self.slots.len())?;
             }
             let end = at + planned_together(&clauses[at..]);
@@ -115,8 +115,9 @@ impl<'q> Planner<'q> {
             }
             other => other,
         };
-        let known = match (&compiled, &list.kind) {
-            (Expr::Constant(Value::List(items)), _) => Some(items.len() as f64),
+        let given = self.sources.inputs.size(&compiled, Types::LIST);
+        let known = match (given, &list.kind) {
+            (Some((length, _)), _) => Some(length as f64),
             (_, ast::ExprKind::List(items)) => Some(items.len() as f64),
             _ => None,
         };
@@ -129,9 +130,8 @@ impl<'q> Planner<'q> {
         if known.is_some_and(|it| it <= UNWOUND_FIXED_MAX) {
             self.derive(slot, &reads);
         }
-        if let Expr::Constant(Value::List(items)) = &compiled {
-            let types = items.iter().map(Types::of);
-            self.typed(slot, types.fold(Types::NONE, Types::or));
+        if let Some((_, types)) = given {
+            self.typed(slot, types);
         }
         self.push(Op::Unwind(compiled, slot), |it| {
             format!("{} AS {}", it.source(list.span), variable.text)
@@ -243,7 +243,7 @@ impl<'q> Planner<'q> {
         let mut arguments = self.expressions(call.arguments.as_deref().unwrap_or_default())?;
         for input in signature.inputs.iter().skip(arguments.len()) {
             let is_passed =
-                call.arguments.is_none() && self.sources.parameters.contains_key(&input.name);
+                call.arguments.is_none() && self.sources.inputs.parameter(&input.name).is_some();
             arguments.push(match &input.default {
                 Some(default) if !is_passed => Expr::Constant(default.clone()),
                 _ => self.parameter(&input.name)?,

@@ -8,7 +8,7 @@ use super::{Planner, unsupported};
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::{self, Kind};
 use crate::syntax::ast::{self, ExprKind, Literal};
-use crate::value::Value;
+use crate::value::{Types, Value};
 
 impl<'q> Planner<'q> {
     pub(super) fn expression(&mut self, expr: &'q ast::Expr) -> Result<Expr> {
@@ -96,8 +96,8 @@ impl<'q> Planner<'q> {
     }
 
     pub(super) fn parameter(&mut self, name: &str) -> Result<Expr> {
-        match self.sources.parameters.get(name) {
-            Some(value) => Ok(Expr::Constant(value.clone())),
+        match self.sources.inputs.parameter(name) {
+            Some(parameter) => Ok(parameter),
             // A plan that is only shown can do with a value that is not known.
             None if self.sources.mode == ast::Mode::Explain => Ok(Expr::Slot(self.slot(""))),
             None => Err(super::missing_parameter(name)),
@@ -118,8 +118,9 @@ impl<'q> Planner<'q> {
     }
 
     pub(super) fn list_of(&mut self, items: Vec<Expr>) -> Result<Expr> {
-        if let Some(values) = items.iter().map(constant).collect() {
-            return Value::list(values).map(Expr::Constant);
+        if items.iter().all(|it| it.given_type().is_some()) {
+            let values = items.iter().filter_map(|it| self.sources.inputs.value(it));
+            return Value::list(values.collect()).map(Expr::Constant);
         }
         Ok(self.once_if(items.iter().all(Expr::is_constant), Expr::List(items)))
     }
@@ -170,7 +171,9 @@ impl<'q> Planner<'q> {
 
     fn property(&mut self, target: &'q ast::Expr, key: &str) -> Result<Expr> {
         let target = self.boxed(target)?;
-        if let Expr::Constant(Value::Map(map)) = &*target {
+        if target.given_type() == Some(Types::MAP)
+            && let Some(Value::Map(map)) = self.sources.inputs.value(&target)
+        {
             return Ok(Expr::Constant(map.get(key).cloned().unwrap_or_default()));
         }
         Ok(Expr::Property(target, self.key(key)?))
@@ -252,11 +255,10 @@ impl<'q> Planner<'q> {
     }
 
     pub(super) fn name(&mut self, expr: &'q ast::Expr) -> Result<Name> {
-        match self.expression(expr)? {
-            Expr::Constant(Value::String(name)) if !name.is_empty() => {
-                self.token(&name).map(Name::Static)
-            }
-            expr => Ok(Name::Dynamic(expr)),
+        let expr = self.expression(expr)?;
+        match self.sources.inputs.value(&expr) {
+            Some(Value::String(name)) if !name.is_empty() => self.token(&name).map(Name::Static),
+            _ => Ok(Name::Dynamic(expr)),
         }
     }
 
@@ -344,13 +346,6 @@ impl<'q> Planner<'q> {
             list,
             step,
         })))
-    }
-}
-
-fn constant(expr: &Expr) -> Option<Value> {
-    match expr {
-        Expr::Constant(value) => Some(value.clone()),
-        _ => None,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Compiled expressions: variables are slots, names are tokens, and parameters are constants.
+//! Compiled expressions: variables are slots, and names are tokens.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::store::Token;
 use crate::syntax::ast::{
     ArithmeticOp, ComparisonOp, LogicalOp, PredicateOp, Quantifier, Type, UnaryOp,
 };
-use crate::value::Value;
+use crate::value::{Map, Types, Value};
 
 /// A position in the statement's one row. Each variable has its own, so no operator overwrites another's.
 pub(crate) type Slot = usize;
@@ -16,6 +16,8 @@ pub(crate) type Slot = usize;
 #[derive(Clone)]
 pub(crate) enum Expr {
     Constant(Value),
+    /// By its position among the parameters of the execution. It has this one type, which is not null.
+    Parameter(usize, Types),
     Slot(Slot),
     /// Moves the value out of a slot that is not read again, so that a list can grow in place.
     Take(Slot),
@@ -52,7 +54,29 @@ pub(crate) enum Expr {
 
 impl Expr {
     pub fn is_constant(&self) -> bool {
-        matches!(self, Self::Constant(_) | Self::Once(..))
+        matches!(
+            self,
+            Self::Constant(_) | Self::Parameter(..) | Self::Once(..)
+        )
+    }
+
+    /// The type of a literal or a parameter.
+    pub fn given_type(&self) -> Option<Types> {
+        match self {
+            Self::Constant(value) => Some(Types::of(value)),
+            Self::Parameter(_, types) => Some(*types),
+            _ => None,
+        }
+    }
+
+    /// The value of a literal or a parameter.
+    #[inline]
+    pub fn given<'v>(&'v self, parameters: &'v Map) -> Option<&'v Value> {
+        match self {
+            Self::Constant(value) => Some(value),
+            Self::Parameter(position, _) => Some(&parameters.entries()[*position].1),
+            _ => None,
+        }
     }
 }
 

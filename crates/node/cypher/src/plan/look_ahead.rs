@@ -199,8 +199,8 @@ impl Planner<'_> {
             return;
         }
         let lookups = match op.plan_for_each_row() {
-            Some(plan) => RowLookup::all_of(plan, self.sources.graph),
-            None => Vec::from_iter(RowLookup::of(op, self.sources.graph)),
+            Some(plan) => RowLookup::all_of(plan, self.sources.inputs.store_for_this_run()),
+            None => Vec::from_iter(RowLookup::of(op, self.sources.inputs.store_for_this_run())),
         };
         if lookups.is_empty() {
             return;

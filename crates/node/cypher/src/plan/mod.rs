@@ -1,8 +1,9 @@
 //! Turns a checked statement into a plan.
 //!
-//! A plan is made for each execution, because it holds the store's tokens and the values of parameters, and follows the
-//! store's estimates. The planner relies on `check` for scopes and types.
+//! A plan holds the store's tokens and follows its estimates. It serves later executions for as long as those stay the
+//! same (`cache`). The planner relies on `check` for scopes and types.
 
+mod cache;
 mod certainty;
 mod clauses;
 mod compile;
@@ -10,6 +11,7 @@ mod explain;
 pub(crate) mod expression;
 pub(crate) mod fragments;
 pub(crate) mod hints;
+mod inputs;
 pub(crate) mod look_ahead;
 pub(crate) mod operator;
 mod pattern;
@@ -25,16 +27,18 @@ use std::sync::Arc;
 use engram_types::planted;
 use rustc_hash::{FxHashMap, FxHashSet};
 
+pub(crate) use self::cache::Plans;
 pub(crate) use self::explain::explain;
 use self::expression::{Expr, Slot, Subquery};
+pub(crate) use self::inputs::Inputs;
 use self::operator::{CsvOrigin, Op, Operator, PathParts, Plan, Prefetch};
 use self::rules::reuse_results::Reusables;
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::procedures::Signature;
-use crate::store::{Store, Token};
+use crate::store::Token;
 use crate::syntax::{analysis, ast};
-use crate::value::{Map, Types, Value};
+use crate::value::{Types, Value};
 
 /// Operators that run between two [`Op::Eager`], those of nested plans included. Each takes some of the stack, so the
 /// planner ends a longer run with an `Eager`.
@@ -62,9 +66,8 @@ pub(crate) struct Program {
 /// What a plan depends on, apart from the syntax tree.
 #[derive(Clone, Copy)]
 pub(crate) struct Sources<'q> {
-    pub graph: &'q dyn Store,
+    pub inputs: &'q Inputs<'q>,
     pub budget: &'q Budget<'q>,
-    pub parameters: &'q Map,
     pub procedures: &'q [Signature],
     pub text: &'q str,
     pub mode: ast::Mode,
@@ -351,11 +354,11 @@ impl<'q> Planner<'q> {
     }
 
     fn token(&self, name: &str) -> Result<Token> {
-        self.sources.graph.token(name)
+        self.sources.inputs.token(name)
     }
 
     fn push(&mut self, op: Op, details: impl FnOnce(&Self) -> String) {
-        if self.sources.graph.wants_prefetch() {
+        if self.sources.inputs.wants_prefetch() {
             self.prefetch_for_nested_plans(&op);
             self.prefetch_for_operands(&op);
             self.look_ahead_for(&op);
@@ -537,7 +540,7 @@ impl<'q> Planner<'q> {
 
     /// A token's name, for the details of an operator.
     fn token_name(&self, token: Token) -> String {
-        let name = self.sources.graph.name(token);
+        let name = self.sources.inputs.store_for_this_run().name(token);
         name.map_or_else(|_| "?".to_owned(), |it| it.to_string())
     }
 }

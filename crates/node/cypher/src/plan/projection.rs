@@ -11,7 +11,7 @@ use crate::functions::{self, Kind};
 
 use crate::syntax::analysis;
 use crate::syntax::ast::{self, ExprKind, LogicalOp};
-use crate::value::{Types, Value};
+use crate::value::Types;
 
 /// A column and what fills it.
 struct Item<'q> {
@@ -111,9 +111,9 @@ impl<'q> Planner<'q> {
         let source = (!term.is_random).then_some(&item.expr);
         let (slot, pending) = match term.expr {
             Expr::Slot(slot) => (slot, None),
-            Expr::Constant(ref value) => {
+            ref given if let Some(types) = given.given_type() => {
                 let slot = self.slot(name);
-                (self.typed(slot, Types::of(value)), Some(term))
+                (self.typed(slot, types), Some(term))
             }
             _ => (self.slot(name), Some(term)),
         };
@@ -300,7 +300,9 @@ impl<'q> Planner<'q> {
             skip: self.optional(projection.skip.as_ref())?,
             limit: self.optional(projection.limit.as_ref())?,
         };
-        if let Some(Expr::Constant(Value::Int(limit))) = window.limit {
+        if let Some(limit) = &window.limit
+            && let Some((limit, _)) = self.sources.inputs.size(limit, Types::INTEGER)
+        {
             self.frame.rows = self.frame.rows.min(limit.max(1) as f64);
         }
         let op = if !terms.is_empty() {

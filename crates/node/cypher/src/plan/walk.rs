@@ -275,7 +275,7 @@ impl<'p> Walker<'_, 'p> {
     fn expr(&mut self, expr: &'p Expr) {
         (self.0)(Use::Expr(expr));
         match expr {
-            Expr::Constant(_) => {}
+            Expr::Constant(_) | Expr::Parameter(..) => {}
             Expr::Slot(slot) | Expr::Take(slot) | Expr::IsNode(slot) => self.read(&[*slot]),
             Expr::Disjoint(one, other) => self.read(&[*one, *other]),
             Expr::Once(_, it) | Expr::Property(it, _) | Expr::Unary(_, it) => self.expr(it),

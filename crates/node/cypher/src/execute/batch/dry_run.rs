@@ -92,6 +92,7 @@ impl<'a> Executor<'a> {
         let used = std::mem::replace(&mut limits.memory_bytes_max, left) - left;
         let memory = |bytes| (self.options.memory)(used + bytes);
         let mut options = Options::new(self.options.now_unix_nanos, &|| 0);
+        options.parameters = self.options.parameters.clone();
         (options.interrupt, options.memory, options.limits) = (interrupt, &memory, limits);
         let (budget, mut buffer) = (Budget::new(&options), Buffer::default());
         let graph = Graph::new(self.graph.store, &mut buffer, &budget, limits)?;

@@ -38,6 +38,7 @@ impl Expr {
         match self {
             Self::Slot(_) | Self::Once(..) => true,
             Self::Constant(value) => value.cell().is_some(),
+            Self::Parameter(_, types) => !Types::LIST.or(Types::MAP).contains(*types),
             Self::Property(target, _) => target.has_batch_form(),
             Self::Arithmetic(first, rest) => {
                 first.has_batch_form() && rest.iter().all(|it| it.1.has_batch_form())
@@ -65,19 +66,6 @@ impl Expr {
     }
 }
 
-impl Batch<'_> {
-    fn cannot_fail(&self, expr: &Expr) -> bool {
-        match expr {
-            Expr::Constant(_) | Expr::Slot(_) => true,
-            Expr::Property(target, _) if let Expr::Slot(slot) = **target => {
-                self.nodes(slot).or(self.relationships(slot)).is_some()
-            }
-            Expr::Coalesce(choices) => choices.iter().all(|it| self.cannot_fail(it)),
-            _ => false,
-        }
-    }
-}
-
 impl<'a: 'v, 'v> Executor<'a> {
     /// The value of an expression for each row, if all are plain.
     pub(in crate::execute) fn cells<'b>(
@@ -86,7 +74,9 @@ impl<'a: 'v, 'v> Executor<'a> {
         batch: &'b Batch<'v>,
     ) -> Option<Cow<'b, [Cell<'v>]>> {
         Some(Cow::Owned(match expr {
-            Expr::Constant(value) => vec![value.cell()?; batch.len],
+            _ if let Some(value) = expr.given(&self.options.parameters) => {
+                vec![value.cell()?; batch.len]
+            }
             Expr::Slot(slot) => return self.slot_cells(*slot, batch),
             _ if let Some(value) = self.invariant(expr, batch) => {
                 vec![value.owned_cell()?; batch.len]
@@ -157,7 +147,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         items: &'v [(Slot, Expr)],
         batch: &Batch<'v>,
     ) -> bool {
-        exprs.filter(|it| !batch.cannot_fail(it)).all(|expr| {
+        batch.may_fail(exprs).all(|expr| {
             let (mut projected, mut has_all) = (Cow::Borrowed(batch), true);
             walk_expr(expr, &mut |it| {
                 if let Use::Read(slot) = it
@@ -175,7 +165,9 @@ impl<'a: 'v, 'v> Executor<'a> {
     /// The value of an expression that reads no column of the batch.
     pub(super) fn invariant(&self, expr: &Expr, batch: &Batch<'v>) -> Option<Value> {
         match expr {
-            Expr::Constant(value) => Some(value.clone()),
+            Expr::Constant(_) | Expr::Parameter(..) => {
+                expr.given(&self.options.parameters).cloned()
+            }
             Expr::Once(slot, _) => self.constants.get(slot).cloned(),
             Expr::Slot(slot) if batch.column(*slot).is_none() => Some(self.row[*slot].clone()),
             Expr::Property(target, key) => {
@@ -377,6 +369,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         if !matches!(
             expr,
             Expr::Constant(_)
+                | Expr::Parameter(..)
                 | Expr::Once(..)
                 | Expr::Slot(_)
                 | Expr::Property(..)
@@ -488,8 +481,8 @@ impl<'a: 'v, 'v> Executor<'a> {
             }
             // `labels()` fails on a deleted node.
             Expr::Predicate(PredicateOp::In, item, list, _)
-                if let (Expr::Constant(Value::String(name)), Expr::Function(function, nodes)) =
-                    (&**item, &**list)
+                if let (Some(Value::String(name)), Expr::Function(function, nodes)) =
+                    (item.given(&self.options.parameters), &**list)
                     && matches!(function.kind, Kind::Graph(GraphFunction::Labels))
                     && !self.graph.buffer.deletes_nodes() =>
             {

@@ -173,11 +173,12 @@ impl<'a: 'v, 'v> Executor<'a> {
             self.options.limits,
             self.running_operators,
         );
-        let counts_rows = self.row_counts.is_some();
+        let (counts_rows, parameters) = (self.row_counts.is_some(), &self.options.parameters);
         let run = |piece: &Piece<'_>| -> Result<Partial> {
             let mut options = Options::new(now, &|| 0);
             (options.interrupt, options.limits) = (piece.interrupt, limits);
             options.limits.memory_bytes_max = PIECE_BYTES;
+            options.parameters = parameters.clone();
             let (budget, mut buffer) = (Budget::new(&options), Buffer::default());
             let graph = Graph::new(piece.store, &mut buffer, &budget, options.limits)?;
             let mut executor = Executor::new(program, graph, &options, &[]);

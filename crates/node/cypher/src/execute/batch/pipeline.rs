@@ -8,7 +8,7 @@ use crate::plan::expression::{Expr, Labels, Name, Slot};
 use crate::plan::operator::{Op, Operator, Relation, Scan, Seek, Sort, Target, VariableExpand};
 use crate::store::Token;
 use crate::syntax::ast::{PredicateOp, UnaryOp};
-use crate::value::Value;
+use crate::value::Types;
 
 /// These three bound the memory of all batches, which is not charged to the statement.
 const OPERATORS_MAX: usize = 24;
@@ -115,15 +115,16 @@ impl Bound {
 
     fn cannot_fail_seek(&self, seek: &Seek) -> bool {
         match seek.relation {
-            Relation::In => matches!(seek.value, Expr::Constant(Value::List(_))),
+            Relation::In => seek.value.given_type() == Some(Types::LIST),
             _ => self.cannot_fail(&seek.value),
         }
     }
 
     fn cannot_fail(&self, expr: &Expr) -> bool {
         match expr {
-            Expr::Constant(_) | Expr::Slot(_) => true,
+            Expr::Constant(_) | Expr::Parameter(..) | Expr::Slot(_) => true,
             Expr::Property(target, _) => self.is_entity(target),
+            Expr::Coalesce(choices) => choices.iter().all(|it| self.cannot_fail(it)),
             _ => false,
         }
     }
@@ -135,7 +136,7 @@ impl Bound {
             Expr::Unary(UnaryOp::Not, it) => self.cannot_fail_test(it),
             Expr::Unary(UnaryOp::IsNull | UnaryOp::IsNotNull, it) => self.cannot_fail(it),
             Expr::Predicate(PredicateOp::In, item, list, _) => {
-                self.cannot_fail(item) && matches!(**list, Expr::Constant(Value::List(_)))
+                self.cannot_fail(item) && list.given_type() == Some(Types::LIST)
             }
             Expr::Predicate(op, text, part, _) => {
                 !matches!(op, PredicateOp::Matches)
@@ -199,6 +200,15 @@ impl Batch<'_> {
             }
         }
         bound
+    }
+
+    /// Those of the expressions that may fail on one of its rows.
+    pub(super) fn may_fail<'e>(
+        &self,
+        exprs: impl Iterator<Item = &'e Expr>,
+    ) -> impl Iterator<Item = &'e Expr> {
+        let bound = self.bound();
+        exprs.filter(move |it| !bound.cannot_fail(it))
     }
 
     /// Whether the batch form of a step can take it.

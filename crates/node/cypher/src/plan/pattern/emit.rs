@@ -318,7 +318,7 @@ impl Emitter<'_, '_> {
         relationships: Option<(Direction, &[Token])>,
         other: Option<Slot>,
     ) {
-        if self.planner.sources.graph.wants_prefetch() {
+        if self.planner.sources.inputs.wants_prefetch() {
             let op = Op::Prefetch(Prefetch {
                 node,
                 relationships: relationships.map(|it| (it.0, it.1.to_vec())),

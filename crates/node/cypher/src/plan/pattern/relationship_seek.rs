@@ -42,6 +42,7 @@ impl Emitter<'_, '_> {
         let has_key = |it| self.usable_facts(it).any(|it| it.1.relation.is_equality());
         let has_start = part.iter().any(|&it| self.is_bound(it) || has_key(it));
         let sources = &self.planner.sources;
+        let store = || sources.inputs.store_for_this_run();
         let is_any = |&it: &usize| {
             self.pattern.nodes[it].labels.is_empty() && self.usable_facts(it).next().is_none()
         };
@@ -72,7 +73,7 @@ impl Emitter<'_, '_> {
                 (Attribute::Id, _)
                     if !has_start
                         && fact.relation.is_equality()
-                        && sources.graph.finds_relationship_ids() =>
+                        && store().finds_relationship_ids() =>
                 {
                     LookupKey::RelationshipId
                 }
@@ -80,14 +81,13 @@ impl Emitter<'_, '_> {
                     let is_indexed = self.is_indexed(kind, key)?;
                     let is_served = match fact.relation.is_equality() {
                         true => {
-                            is_indexed
-                                || avoids_scan && sources.graph.accept_unindexed_lookup(kind, key)
+                            is_indexed || avoids_scan && store().accept_unindexed_lookup(kind, key)
                         }
                         false => {
                             is_indexed
                                 && order.cost
                                     >= REPLACED_SHARE_MIN
-                                        * sources.graph.estimate_relationships(Some(kind))? as f64
+                                        * sources.inputs.count_relationships(Some(kind))? as f64
                                 && self.may_be_narrow((kind, key), fact, bound.map(|it| it.1))?
                         }
                     };
@@ -109,7 +109,7 @@ impl Emitter<'_, '_> {
     }
 
     fn is_indexed(&self, kind: Token, key: Token) -> Result<bool> {
-        let graph = self.planner.sources.graph;
+        let graph = self.planner.sources.inputs.store_for_this_run();
         let (kind, key, schema) = (graph.name(kind)?, graph.name(key)?, graph.usable_schema()?);
         Ok(schema.has_range_index(EntityKind::Relationship, &kind, &key))
     }
@@ -134,7 +134,7 @@ impl Emitter<'_, '_> {
         if let Some(Some(bound)) = bound {
             test.close_range(&bound);
         }
-        (self.planner.sources.graph).few_relationships_pass(kind, key, &test)
+        (self.planner.sources.inputs.store_for_this_run()).few_relationships_pass(kind, key, &test)
     }
 
     /// Starts the part from a relationship, if one can be looked up.

@@ -11,14 +11,13 @@ use crate::error::Result;
 use crate::plan::{FIXED_VALUES_MAX, Planner};
 
 use crate::plan::expression::{Expr, Slot};
+use crate::plan::inputs::{self, Count, Inputs, Matches, Operand};
 use crate::plan::operator::Relation;
-use crate::store::{Direction, Predicate, Selection, Store, Test, Token};
+use crate::store::{Direction, Token};
 use crate::syntax::ast::{Bounds, ComparisonOp};
-use crate::value::Value;
+use crate::value::Types;
 
-/// A smaller label is taken to have this many nodes. The statement may be about to fill it, and an index lookup must
-/// still look better than a scan.
-const DOMAIN_MIN: f64 = 50.0;
+const DOMAIN_MIN: f64 = inputs::DOMAIN_MIN as f64;
 /// Longer paths add nothing to the estimate of an unbounded expansion.
 const ESTIMATED_LENGTH_MAX: u64 = 4;
 /// The estimated length of a list on the right of `IN` that an earlier clause computes.
@@ -142,11 +141,10 @@ impl Planner<'_> {
     /// Also gives each node the labels that the conditions demand.
     pub(super) fn statistics(&mut self, pattern: &mut Pattern) -> Result<Statistics> {
         self.gather_labels(pattern);
-        let (graph, owners) = (self.sources.graph, Owners::new(pattern));
+        let (inputs, owners) = (self.sources.inputs, Owners::new(pattern));
         let mut nodes = Vec::new();
         for node in &pattern.nodes {
-            let selection = Selection::new(self.slots[node.slot].labels.clone(), Vec::new());
-            let count = (graph.estimate(&selection)? as f64).max(DOMAIN_MIN);
+            let count = (inputs.count_nodes(&self.slots[node.slot].labels)? as f64).max(DOMAIN_MIN);
             nodes.push(NodeStatistics {
                 domain: count,
                 scanned: count,
@@ -293,7 +291,7 @@ impl Planner<'_> {
         for edge in &pattern.edges {
             self.sources.budget.work(edge.types.len())?;
             let ends = [edge.left, edge.right];
-            let count = count_relationships(self.sources.graph, edge, ends.map(labels))?;
+            let count = count_relationships(self.sources.inputs, edge, ends.map(labels))?;
             for (side, end) in ends.into_iter().enumerate() {
                 if edge.has_relationship() && labels(end).is_empty() {
                     nodes[end].domain = nodes[end].domain.min(count.at_ends[side].max(DOMAIN_MIN));
@@ -312,7 +310,7 @@ impl Planner<'_> {
         node: usize,
         statistics: &NodeStatistics,
     ) -> Result<(Option<Token>, f64)> {
-        let (graph, mut best) = (self.sources.graph, None::<(Token, f64)>);
+        let (inputs, mut best) = (self.sources.inputs, None::<(Token, f64)>);
         let mut excluded = 0.0_f64;
         for edge in statistics.edges.iter().map(|&it| &pattern.edges[it]) {
             let ([kind], true) = (&edge.types[..], edge.has_relationship()) else {
@@ -323,12 +321,12 @@ impl Planner<'_> {
                 direction if edge.left == node => direction,
                 direction => direction.reversed(),
             };
-            let total = graph.estimate_relationships(Some(*kind))? as f64;
+            let total = inputs.count_relationships(Some(*kind))? as f64;
             for &label in &self.labels_seen {
-                let Some(incident) = graph.estimate_incident(label, direction, *kind)? else {
+                let Some(incident) = inputs.count(Count::Incident(label, direction, *kind))? else {
                     continue;
                 };
-                let count = graph.estimate(&Selection::new(vec![label], Vec::new()))? as f64;
+                let count = inputs.count_nodes(&[label])? as f64;
                 if incident as f64 > 0.8 * total {
                     best = best.filter(|it| it.1 <= count).or(Some((label, count)));
                 } else if edge.direction != Direction::Both {
@@ -436,14 +434,14 @@ struct RelationshipCount {
 }
 
 fn count_relationships(
-    graph: &dyn Store,
+    inputs: &Inputs<'_>,
     edge: &Edge,
     labels: [&[Token]; 2],
 ) -> Result<RelationshipCount> {
     let mut count = RelationshipCount::default();
     for at in 0..edge.types.len().max(1) {
         let kind = edge.types.get(at).copied();
-        let total = graph.estimate_relationships(kind)?;
+        let total = inputs.count_relationships(kind)?;
         for direction in [Direction::Outgoing, Direction::Incoming] {
             if direction == edge.direction.reversed() {
                 continue;
@@ -451,7 +449,7 @@ fn count_relationships(
             let mut at_ends = [total; 2];
             for (side, direction) in [direction, direction.reversed()].into_iter().enumerate() {
                 for (&label, kind) in labels[side].iter().filter_map(|it| Some((it, kind?))) {
-                    let incident = graph.estimate_incident(label, direction, kind)?;
+                    let incident = inputs.count(Count::Incident(label, direction, kind))?;
                     at_ends[side] = at_ends[side].min(incident.unwrap_or(total));
                 }
                 count.at_ends[side] += at_ends[side] as f64;
@@ -485,9 +483,11 @@ fn fact_selectivity(
     (pattern, fact): (&Pattern, &Fact),
     count: f64,
 ) -> Result<f64> {
-    let (graph, labels) = (planner.sources.graph, &planner.slots[fact.slot].labels);
+    let (inputs, labels) = (planner.sources.inputs, &planner.slots[fact.slot].labels);
     let value_count = match (fact.relation, &fact.value.expr) {
-        (Relation::In, Expr::Constant(Value::List(values))) => values.len() as f64,
+        (Relation::In, list) if let Some((length, _)) = inputs.size(list, Types::LIST) => {
+            length as f64
+        }
         (Relation::In, Expr::List(values)) => values.len() as f64,
         (Relation::In, Expr::Slot(list)) => planner.slots[*list].length.max(UNKNOWN_MEMBERS),
         (Relation::In, _) => UNKNOWN_MEMBERS,
@@ -500,26 +500,18 @@ fn fact_selectivity(
             return Ok((value_count.max(1.0) / count).min(1.0));
         }
     };
-    if let Some(mut test) = constant_test(fact) {
-        // One bound of a narrow range may pass nearly all nodes, and counting those costs more than the statement.
-        let others = pattern
-            .conditions
-            .iter()
-            .take(SELECTION_TERMS_MAX)
+    let test = |it: &Fact| Some((it.relation, Operand::of(&it.value.expr)?));
+    if let Some(own) = test(fact) {
+        let others = (pattern.conditions.iter().take(SELECTION_TERMS_MAX))
             .filter(|it| !it.facts.iter().any(|it| std::ptr::eq(it, fact)));
         let others = others.flat_map(|it| &it.facts).filter(|it| {
             it.slot == fact.slot && matches!(it.attribute, Attribute::Property(it) if it == key)
         });
-        let is_shared = matches!(test, Test::Range(..))
-            && others
-                .filter_map(constant_test)
-                .any(|it| test.close_range(&it));
-        let selection = Selection::new(labels.clone(), vec![Predicate { key, test }]);
-        let estimate = graph.estimate(&selection)? as f64;
-        // A store that ignores the predicate returns the size of the label.
-        if estimate < count {
-            let share = estimate.max(0.5) / count;
-            return Ok(if is_shared { share.sqrt() } else { share });
+        let tests = [own].into_iter().chain(others.filter_map(test)).collect();
+        let labels = labels.clone();
+        if let Some((matches, is_closed)) = inputs.matches(Matches { labels, key, tests })? {
+            let share = ((matches as f64).max(0.5) / count).min(1.0);
+            return Ok(if is_closed { share.sqrt() } else { share });
         }
     }
     let rows = match fact.relation {
@@ -530,11 +522,4 @@ fn fact_selectivity(
         _ => count * 0.5,
     };
     Ok((rows / count).min(1.0))
-}
-
-fn constant_test(fact: &Fact) -> Option<Test> {
-    let Expr::Constant(value) = &fact.value.expr else {
-        return None;
-    };
-    fact.relation.test(value.clone()).ok()?
 }

@@ -24,8 +24,8 @@ pub(super) fn apply(planner: &mut Planner<'_>, aggregating: &mut Aggregating) {
     };
     let (plan, branches) = (&mut planner.frame.plan, &mut count.branches);
     // Without fragments, a remote store gains more from reading in batches.
-    let graph = planner.sources.graph;
-    let has_degrees = !graph.wants_prefetch() || graph.runs_fragments();
+    let inputs = planner.sources.inputs;
+    let has_degrees = !inputs.wants_prefetch() || inputs.runs_fragments();
     let mut prefetch = None;
     while has_degrees && let Some(mut last) = last_branch(plan) {
         let hangs_from_it = |it: &Branch| it.from == last.node;
