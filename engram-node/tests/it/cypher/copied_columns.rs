@@ -1,6 +1,6 @@
 //! Reads on copies of other nodes' columns give the rows, the order and the errors of a node that has all data.
 
-use engram_client::{Query, SpaceClient};
+use engram_client::{Query, SpaceClient, types as v1};
 use engram_cluster::os;
 use engram_core::storage::RocksOptions;
 use engram_demo::harness::wait::until;
@@ -66,6 +66,23 @@ pub async fn copies_follow_writes_expiry_and_branches(
         branch.run("MATCH (n:Item {n: 21}) DETACH DELETE n").await;
     }
     compare(&branches, reads).await;
+
+    // No copy shows a purged node, also in a branch, which the purge changes without a command of its own.
+    for space in &spaces {
+        let purge = v1::ForgetRequest {
+            id: "i9".into(),
+            purge: true,
+            ..Default::default()
+        };
+        space.forget_with(purge).await.unwrap();
+    }
+    let purged = "MATCH (n:Item) WHERE n.n + 0 = 9 RETURN count(n)";
+    assert_eq!(spaces[1].one(purged).await, 0);
+    let is_gone = async || (branches[1].one(purged).await == 0).then_some(());
+    let clock = os::seams(RocksOptions::default()).clock;
+    until(&*clock, LIMIT, "the branch kept the node", is_gone).await.unwrap();
+    await_copies(&branches[1], reads).await;
+    assert_eq!(branches[1].one(purged).await, 0);
 
     // A scope, and a transaction that may write, read the partitions themselves.
     assert!(!runs_on_copies(&open("{ann}")[1], WALK, reads).await);

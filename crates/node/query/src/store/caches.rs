@@ -33,6 +33,9 @@ pub const CONFIDENCE_TOKEN: Token = Token(3);
 pub const EXPIRES_AT_TOKEN: Token = Token(4);
 pub const WEIGHT_TOKEN: Token = Token(5);
 
+/// The fields, and the names of a short statement.
+const USUAL_NAMES: usize = 24;
+
 pub fn is_node_field(key: Token) -> bool {
     key.0 <= EXPIRES_AT_TOKEN.0
 }
@@ -83,8 +86,8 @@ impl Default for Handles {
         let mut handles = Self {
             positions: None,
             tokens_of_names: FxHashMap::default(),
-            names: Vec::new(),
-            tokens: FxHashMap::default(),
+            names: Vec::with_capacity(USUAL_NAMES),
+            tokens: FxHashMap::with_capacity_and_hasher(USUAL_NAMES, Default::default()),
             name_bytes: 0,
             label_bits: Vec::new(),
             nodes: Vec::new(),

@@ -384,6 +384,17 @@ impl Store for EngineStore {
     }
 
     fn estimate(&self, selection: &Selection) -> Result<u64> {
+        if let (Some(direct), [label], []) = (
+            &self.direct,
+            &selection.labels[..],
+            &selection.predicates[..],
+        ) {
+            let (parts, names) = (direct.view.parts().iter(), self.name_in(direct, *label));
+            let counts = parts
+                .zip(&*names)
+                .map(|(it, name)| it.count_nodes(&[*name]) as u64);
+            return self.told(Ok(counts.sum()));
+        }
         self.told(match self.element_ids_of(selection) {
             Some(ids) => Ok(ids.len() as u64),
             None => self.estimate_matches(self.lookup(selection)?),
