@@ -17,7 +17,7 @@ impl Expr {
     #[inline]
     pub(super) fn new_bytes(&self, value: &Value) -> usize {
         match self {
-            Self::Constant(_) | Self::Slot(_) | Self::Once(..) => 0,
+            Self::Constant(_) | Self::Parameter(..) | Self::Slot(_) | Self::Once(..) => 0,
             _ => value.size_bytes(),
         }
     }

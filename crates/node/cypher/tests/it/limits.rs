@@ -287,3 +287,13 @@ fn parameters_are_values_and_never_text() {
         ErrorKind::ParameterMissing
     );
 }
+
+#[test]
+fn a_parameter_takes_no_memory_of_the_statement() {
+    let mut options = options();
+    options.parameters = Map::from_iter([("x", Value::from("x".repeat(1 << 20).as_str()))]);
+    options.limits.memory_bytes_max = 1 << 19;
+    let text = "WITH $x AS a, $x AS b RETURN size(a) + size(b)";
+    let outcome = attempt(&MemoryStore::new(), text, &options).unwrap();
+    assert_eq!(lines(&outcome), ["2097152"]);
+}
