@@ -80,7 +80,9 @@ pub async fn copies_follow_writes_expiry_and_branches(
     assert_eq!(spaces[1].one(purged).await, 0);
     let is_gone = async || (branches[1].one(purged).await == 0).then_some(());
     let clock = os::seams(RocksOptions::default()).clock;
-    until(&*clock, LIMIT, "the branch kept the node", is_gone).await.unwrap();
+    until(&*clock, LIMIT, "the branch kept the node", is_gone)
+        .await
+        .unwrap();
     await_copies(&branches[1], reads).await;
     assert_eq!(branches[1].one(purged).await, 0);
 

@@ -129,8 +129,21 @@ impl<'q> Planner<'q> {
                 on_node: self.place_all(known.take(&mut before, Some(to))),
             });
         }
-        // `shortestPath` has no path from a node back to itself.
-        let excludes_cycles = path.filters_before_selection && segments[0].repeat.bounds.min > 0;
+        // The paths to an end that is ruled out may be very many.
+        if let Some(last) = segments.last_mut() {
+            let end = Some(if is_reversed { left } else { right });
+            let mut early =
+                Vec::from_iter(after.extract_if(.., |it| !self.may_fail(&it.term.expr)));
+            last.on_node
+                .extend(self.place_all(known.take(&mut early, end)));
+            after.splice(..0, early);
+            // `shortestPath` has no path from a node back to itself.
+            if path.filters_before_selection && last.repeat.bounds.min > 0 {
+                let [left, right] = [left, right].map(|it| Expr::Slot(self.read(it)));
+                let differ = vec![(ComparisonOp::NotEqual, right)];
+                last.on_node.push(Expr::Comparison(Box::new(left), differ));
+            }
+        }
         self.scale_rows(count as f64);
         let op = Op::Select(Box::new(Select {
             segments,
@@ -141,11 +154,6 @@ impl<'q> Planner<'q> {
             groups,
         }));
         self.push(op, |it| it.source(path.span));
-        if excludes_cycles {
-            let [left, right] = [left, right].map(|it| Expr::Slot(self.read(it)));
-            let differ = Expr::Comparison(Box::new(left), vec![(ComparisonOp::NotEqual, right)]);
-            self.push(Op::Filter(vec![differ]), |_| "the ends differ".to_owned());
-        }
         if let Some(predicate) = clause.predicate.as_ref().filter(|_| !after.is_empty()) {
             let op = Op::Filter(self.place_all(after));
             self.push(op, |it| it.source(predicate.span));

@@ -67,18 +67,24 @@ pub(in crate::plan) fn apply(
     {
         return Ok(None);
     }
-    let later = later.iter().filter_map(|it| match &it.kind {
+    let mut later = later.iter().filter_map(|it| match &it.kind {
         ClauseKind::Match(it) => it.predicate.as_ref(),
         ClauseKind::With(it) => it.predicate.as_ref(),
         _ => None,
     });
-    let mut conditions =
-        Vec::from_iter((clause.predicate.iter().chain(later)).flat_map(analysis::conjuncts));
-    conditions.retain(|it| !is_inequality(it));
+    let narrows = |predicate: &Expr, node: &NodePattern| {
+        let mut conditions = analysis::conjuncts(predicate).into_iter();
+        conditions.any(|it| !is_inequality(it) && mentions(it, node.variable.as_ref()))
+    };
+    // A later condition moves only into the search of a pair.
+    if later.any(|predicate| ends.iter().any(|it| narrows(predicate, it))) {
+        return Ok(None);
+    }
     let is_free = |node: &NodePattern| {
-        let name = node.variable.as_ref();
-        (planner.find(name).is_none() && node.properties.is_none() && node.predicate.is_none())
-            && !conditions.iter().any(|it| mentions(it, name))
+        (planner.find(node.variable.as_ref()).is_none()
+            && node.properties.is_none()
+            && node.predicate.is_none())
+            && !clause.predicate.iter().any(|it| narrows(it, node))
     };
     let inputs = planner.sources.inputs;
     let tokens = |labels: &Option<LabelExpr>| -> Result<Vec<_>> {

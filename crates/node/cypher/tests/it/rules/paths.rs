@@ -144,3 +144,30 @@ fn the_shortest_paths_to_a_free_end_cost_one_search() {
     let pairs = pairs.map(|it| [it.0, it.1].map(|it| format!("MATCH p = {it} {result}")));
     assert_no_cliff(&pairs.each_ref().map(|it| (&*it[0], &*it[1])));
 }
+
+#[test]
+fn one_search_keeps_later_conditions_and_lists_no_cycle_that_is_ruled_out() {
+    let pattern = "MATCH p = ANY SHORTEST (a:P)-[:KNOWS]->+(b:P)";
+    assert_no_cliff(&[(
+        &format!("{pattern} WITH p, a, b WHERE a.n = 7 AND b.n < 9 RETURN count(p)"),
+        &format!("{pattern} WHERE a.n = 7 AND b.n < 9 RETURN count(p)"),
+    )]);
+    let store = graph(
+        "UNWIND range(0, 39) AS n CREATE (:D {n: n})
+         WITH count(*) AS done MATCH (a:D), (b:D {n: (a.n + 1) % 40}) CREATE (a)-[:E]->(b), (a)-[:E]->(b)
+         WITH count(*) AS done MATCH (a:D {n: 0}) SET a:T FOREACH (n IN range(1, 300) | CREATE (a)-[:E]->(:T))",
+    );
+    assert_answers(
+        &store,
+        &[
+            (
+                "MATCH p = allShortestPaths((a:D {n: 0})-[:E*]->(b:T)) RETURN count(p)",
+                "300",
+            ),
+            (
+                "MATCH p = ALL SHORTEST (a:D {n: 0})-[:E]->+(b:T) WHERE a <> b RETURN count(p)",
+                "300",
+            ),
+        ],
+    );
+}
