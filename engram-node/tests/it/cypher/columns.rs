@@ -1,8 +1,6 @@
 //! Statements that read columns in batches answer as they do row by row, and a commit validates what they have read.
 
 use engram_client::{SpaceClient, types as v1};
-use engram_cluster::os;
-use engram_demo::harness::wait::until;
 use rand::prelude::*;
 use serde_json::{Value, json};
 
@@ -461,20 +459,7 @@ async fn estimate(space: &SpaceClient) -> f64 {
 /// Leaves three partitions, whose edges cross in their bases and in their deltas. Some have lost their target, and
 /// others have found it again.
 async fn split_and_change(node: &Node, space: &SpaceClient) {
-    let request = v1::SplitSpaceRequest {
-        name: "s".into(),
-        partitions: 3,
-        dry_run: false,
-    };
-    node.split_space(request).await.unwrap();
-    let is_split = async || {
-        let progress = node.split_progress("s").await.ok()?;
-        (progress.partitions == 3 && progress.draining_nodes.is_empty()).then_some(())
-    };
-    let clock = os::seams(Default::default()).clock;
-    until(&*clock, LIMIT, "the split did not end", is_split)
-        .await
-        .unwrap();
+    node.split("s", 3).await;
     space.run("MATCH ()-->() RETURN count(*)").await;
     for (id, n) in [("m1", 1), ("x", 900), ("y", 901)] {
         space
@@ -552,14 +537,9 @@ async fn batches_give_the_rows_and_errors_of_running_row_by_row() {
 async fn profile_counts_the_rows_of_batches_threads_and_shortcuts() {
     engram_cypher::share_small_scans();
     let node = Node::open().await;
-    add(
-        &node.create("s").await,
-        &format!("range(0, {NODES} - 1)"),
-        NODES,
-    )
-    .await;
-    let node = node.restart().await;
-    let space = node.with_deadline(LIMIT).space("s");
+    let space = node.create("s").await;
+    add(&space, &format!("range(0, {NODES} - 1)"), NODES).await;
+    node.split("s", 3).await;
     space.run("MATCH (a) RETURN count(a)").await;
     let counts = async |prefix: &str, text: &str| {
         let plan = space.run(&format!("{prefix} PROFILE {text}")).await.plan;

@@ -174,14 +174,13 @@ async fn a_relationship_is_looked_up_by_its_id() {
     const PARALLELS: &str =
         "MATCH (a:A), (b:A {n: (a.n + 1) % 20}) CREATE (a)-[:R {n: 1}]->(b), (a)-[:R {n: 2}]->(b)";
     let node = Node::open().await;
-    let space = create(&node, "s", 3, 1).await;
+    let space = node.create("s").await;
     space
         .run("UNWIND range(0, 19) AS n CREATE (:A {n: n})")
         .await;
     space.run(PARALLELS).await;
     // The first relationships are then in the bases, and the later ones are not.
-    let node = node.restart().await;
-    let space = node.with_deadline(LIMIT).space("s");
+    node.split("s", 3).await;
     let stored = space.column(ALL).await;
     assert_eq!(count_by_id(&space, &stored).await, 40);
     space.run(PARALLELS).await;

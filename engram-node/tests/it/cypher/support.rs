@@ -6,6 +6,8 @@ use engram_client::{
     Client, Error, Query, Registration, SpaceClient, SyncReport, Transaction, plain_json,
     types as v1,
 };
+use engram_cluster::os;
+use engram_demo::harness::wait::until;
 use engram_node::Local;
 use serde_json::Value;
 
@@ -46,6 +48,24 @@ impl Node {
 
     pub async fn create(&self, name: &str) -> SpaceClient {
         create(self, name, 1, 1).await
+    }
+
+    /// Waits for its end. The new partitions then build the bases of their columns from all that they hold.
+    pub async fn split(&self, name: &str, partitions: u32) {
+        let request = v1::SplitSpaceRequest {
+            name: name.into(),
+            partitions,
+            dry_run: false,
+        };
+        self.split_space(request).await.unwrap();
+        let is_split = async || {
+            let progress = self.split_progress(name).await.ok()?;
+            (progress.partitions == partitions && progress.draining_nodes.is_empty()).then_some(())
+        };
+        let clock = os::seams(Default::default()).clock;
+        until(&*clock, LIMIT, "the split did not end", is_split)
+            .await
+            .unwrap();
     }
 
     /// Runs a command, without holding up the node.
