@@ -29,19 +29,17 @@ READS = {
     ),
 }
 BATCH_ROWS = 1_000
-LOADS = (
-    "UNWIND range($first, $last) AS id"
-    " CREATE (:Person {id: id, name: 'Person ' + toString(id), born: 1950 + id % 60})",
-    "UNWIND range($first, $last) AS id UNWIND range(1, 10) AS step"
-    " WITH id, (id + step * step) % $people AS other"
-    " MATCH (p:Person {id: id}) MATCH (f:Person {id: other}) CREATE (p)-[:KNOWS]->(f)",
-)
+PEOPLE = """UNWIND range($first, $last) AS id
+    CREATE (:Person {id: id, name: 'Person ' + toString(id), born: 1950 + id % 60})"""
+FRIENDS = """UNWIND range($first, $last) AS id UNWIND range(1, 10) AS step
+    WITH id, (id + step * step) % $people AS other
+    MATCH (p:Person {id: id}) MATCH (f:Person {id: other}) CREATE (p)-[:KNOWS]->(f)"""
 Ask = Callable[[str, dict[str, int]], Any]
 
 
 def load(ask: Ask, people: int) -> None:
     ask("CREATE INDEX FOR (p:Person) ON (p.id)", {})
-    for text in LOADS:
+    for text in (PEOPLE, FRIENDS):
         for first in range(0, people, BATCH_ROWS):
             last = min(first + BATCH_ROWS, people) - 1
             ask(text, {"first": first, "last": last, "people": people})
