@@ -29,7 +29,7 @@ pub enum Rewrite {
     /// Each update runs in a `FOREACH`.
     NestedUpdates,
     Parameters,
-    /// It runs row by row instead of on batches.
+    /// Each of its batches has one row.
     Profile,
 }
 

@@ -295,6 +295,10 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Aggregating<'a, 'v> {
         order.check().and_then(|()| self.held.grow(bytes))
     }
 
+    fn reads_columns(&self) -> bool {
+        true
+    }
+
     fn task(&self) -> Option<Task<'v>> {
         let mut unused = self
             .aggregate

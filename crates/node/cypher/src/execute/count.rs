@@ -184,6 +184,10 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
         }
     }
 
+    fn reads_columns(&self) -> bool {
+        true
+    }
+
     fn task(&self) -> Option<Task<'v>> {
         Some(Task::Count(self.count, self.unique))
     }

@@ -1,8 +1,8 @@
-//! Expands one relationship from a node, and what all expansions share.
+//! Finds the relationships of one node, and what all expansions share.
 
 use engram_types::planted;
 
-use super::{Executor, Flow, Input, Sink, proceed, type_error};
+use super::{Executor, type_error};
 use crate::error::Result;
 use crate::plan::expression::Slot;
 use crate::plan::operator::{Hop, PathParts, Scan, Target};
@@ -17,38 +17,6 @@ const NEIGHBORS_PER_CANDIDATE: usize = 4;
 const HUBS_MAX: usize = 1 << 14;
 
 impl<'a> Executor<'a> {
-    pub(super) fn expand(
-        &mut self,
-        hop: &Hop,
-        seek: Option<&Scan>,
-        input: Input<'_>,
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
-        let mut found = self.spare_neighbors.pop().unwrap_or_default();
-        let mut held = self.budget.reserve();
-        let keeps_relationship = self.is_read[hop.slot];
-        let flow = self.produce(input, &mut |it| {
-            it.find_neighbors(hop, seek, &mut found)?;
-            held.cover(size_of_val(&*found))?;
-            for neighbor in &found {
-                if it.is_taken(&hop.distinct_from, neighbor.relationship) {
-                    continue;
-                }
-                if let Target::Bind(slot) = hop.to {
-                    it.row[slot] = Value::Node(neighbor.node);
-                }
-                if keeps_relationship {
-                    it.row[hop.slot] = Value::Relationship(neighbor.relationship);
-                }
-                proceed!(sink(it));
-            }
-            Ok(Flow::Continue)
-        });
-        found.clear();
-        self.spare_neighbors.push(found);
-        flow
-    }
-
     /// Replaces `found` with the relationships that the hop finds for the current row.
     #[inline]
     pub(super) fn find_neighbors(

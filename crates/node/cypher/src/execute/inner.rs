@@ -1,5 +1,6 @@
 //! Runs a statement for a procedure, such as `apoc.periodic.iterate`, within the statement that calls it.
 
+use super::batch::Demand;
 use super::table::Table;
 use super::{Executor, Flow, too_deep};
 use crate::error::Result;
@@ -87,7 +88,7 @@ impl Caller<'_> {
             let mut executor = Executor::new(&program, graph.lend(), &options, self.procedures);
             executor.running_operators = self.running_operators + LEVEL_OPERATORS;
             let mut rows = Table::new(executor.budget, slots.len());
-            let ran = executor.run(&program.plan, &mut |it| match may_stream {
+            let ran = executor.run(&program.plan, Demand::ALL, &mut |it| match may_stream {
                 _ if slots.is_empty() => Ok(Flow::Continue),
                 true => {
                     let row = Vec::from_iter(slots.iter().map(|slot| it.row[*slot].clone()));

@@ -2,6 +2,7 @@
 
 use std::ops::{Bound, Range};
 
+use super::batch::Demand;
 use super::nested::{PREFETCH_ROWS_MAX, PREFETCH_ROWS_MIN};
 use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
@@ -55,7 +56,7 @@ impl<'a> Executor<'a> {
             table.clear();
             flow
         };
-        let outcome = self.produce(input, &mut |it| {
+        let outcome = self.produce_rows(input, &mut |it| {
             let _ = table.save(&it.row, &op.saved)?;
             if table.len() < rows_max {
                 return Ok(Flow::Continue);
@@ -114,7 +115,7 @@ impl<'a> Executor<'a> {
             return Ok(());
         };
         let mut is_found = false;
-        let _ = self.run(search.plan, &mut |it| {
+        let _ = self.run(search.plan, Demand::FIRST, &mut |it| {
             is_found = true;
             it.find_ends(rest, ends, pairs).map(|()| Flow::Stop)
         })?;

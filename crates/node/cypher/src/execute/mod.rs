@@ -1,8 +1,10 @@
 //! Runs a plan.
 //!
-//! There is one row, a vector of slots. An operator runs the operators before it with a callback, which fills its own
-//! slots and calls the callback of the operator after it. So a row is copied only where an operator must keep it, and
-//! an operator's state is in local variables. [`Op::Eager`] ends a stage, which bounds the depth of the stack.
+//! An operator runs the operators before it with a callback, which takes a [`Batch`] and calls the callback of the
+//! operator after it. So an operator's state is in local variables. [`Op::Eager`] ends a stage, which bounds the depth
+//! of the stack.
+//!
+//! There is one current row, a vector of slots. A batch has columns only for the slots that differ between its rows.
 
 mod aggregate;
 mod batch;
@@ -41,8 +43,8 @@ use std::cell::Cell;
 
 use rustc_hash::FxHashMap;
 
-use self::batch::Consumer;
 pub use self::batch::share_small_scans;
+use self::batch::{Batch, BatchSink, Consumer, Demand};
 use self::cache::Cache;
 pub(crate) use self::commands::run_command;
 pub(crate) use self::evaluate::{calculate, compare};
@@ -62,7 +64,7 @@ use crate::plan::expression::Slot;
 use crate::plan::operator::{Op, Operator};
 use crate::plan::{self, Program};
 use crate::procedures::Signature;
-use crate::store::{Columns, Neighbor};
+use crate::store::{Columns, Expansion, Neighbor};
 use crate::syntax::ast::{Mode, Statement};
 use crate::transaction::Graph;
 use crate::value::{NodeId, Regexes, Value};
@@ -91,6 +93,9 @@ use proceed;
 /// Takes the current row.
 type Sink<'s, 'a> = &'s mut dyn FnMut(&mut Executor<'a>) -> Result<Flow>;
 
+/// The rows of a stage, and their slots.
+type Held<'a, 'p> = Option<(Table<'a>, &'p [Slot])>;
+
 /// What comes before an operator in its stage.
 #[derive(Clone, Copy)]
 struct Input<'p> {
@@ -99,6 +104,33 @@ struct Input<'p> {
     source: Option<(&'p Table<'p>, &'p [Slot])>,
     /// The operator that takes the rows.
     consumer: Option<&'p Operator>,
+    demand: Demand,
+}
+
+impl<'p> Input<'p> {
+    /// Operators that run for the current row.
+    fn of(operators: &'p [Operator]) -> Self {
+        Self {
+            operators,
+            source: None,
+            consumer: None,
+            demand: Demand::ALL,
+        }
+    }
+
+    /// The input of its last operator, which is given.
+    fn before(&self, last: &'p Operator) -> Self {
+        Self {
+            operators: &self.operators[..self.operators.len() - 1],
+            source: self.source,
+            consumer: Some(last),
+            demand: self.demand.through(&last.op),
+        }
+    }
+
+    fn with_demand(self, demand: Demand) -> Self {
+        Self { demand, ..self }
+    }
 }
 
 struct Executor<'a> {
@@ -118,6 +150,8 @@ struct Executor<'a> {
     worker: Option<&'a Worker<'a>>,
     /// Whether it only finds out what the fragment will read. Some of its reads then get guesses.
     is_dry: bool,
+    /// Whether every batch is to have one row.
+    is_row_by_row: bool,
     row: Vec<Value>,
     /// The values of [`Expr::Once`](plan::expression::Expr::Once).
     constants: FxHashMap<Slot, Value>,
@@ -136,6 +170,7 @@ struct Executor<'a> {
     regexes: Regexes,
     /// Empty vectors for reuse, since a subquery starts its operators anew for each row.
     spare_neighbors: Vec<Vec<Neighbor>>,
+    spare_expansions: Vec<Expansion>,
     running_operators: usize,
     /// Of the statement. Empty in a fragment or an inner statement.
     text: &'a str,
@@ -159,7 +194,7 @@ pub(crate) fn run_program<'a>(
         Executor::new(program, graph, options, procedures),
         statement.mode,
     );
-    executor.text = text;
+    (executor.text, executor.is_row_by_row) = (text, statement.is_row_by_row);
     executor.columns.take_if(|_| statement.is_row_by_row);
     if mode == Mode::Profile {
         executor.start_counting();
@@ -208,6 +243,7 @@ impl<'a> Executor<'a> {
             pushdown: None,
             worker: None,
             is_dry: false,
+            is_row_by_row: false,
             // The last two slots are for the origins of a fragment and for `optional_batch`.
             row: vec![Value::Null; program.is_read.len() + 2],
             constants: FxHashMap::default(),
@@ -216,6 +252,7 @@ impl<'a> Executor<'a> {
             joins: FxHashMap::default(),
             regexes: Regexes::default(),
             spare_neighbors: Vec::new(),
+            spare_expansions: Vec::new(),
             running_operators: 0,
             text: "",
             row_counts: None,
@@ -252,68 +289,59 @@ impl<'a> Executor<'a> {
         if program.columns.is_empty() {
             return self.run_through(&program.plan);
         }
-        let input = Input {
-            operators: &program.plan,
-            source: None,
-            consumer: program.plan.last(),
-        };
         if program.plan.iter().any(|it| matches!(it.op, Op::Eager(_))) {
             let mut take = |it: &mut Self| results.take_row(it).map(|()| Flow::Continue);
-            return self.run(&program.plan, &mut take).map(drop);
+            return self.run(&program.plan, Demand::ALL, &mut take).map(drop);
         }
-        self.enter_stage(input)?;
+        let mut input = Input::of(&program.plan);
+        input.consumer = program.plan.last();
+        self.enter_stage(&input)?;
         self.feed(input, results)
     }
 
     /// Runs a plan for the current row.
-    #[inline]
-    fn run(&mut self, plan: &[Operator], sink: Sink<'_, 'a>) -> Result<Flow> {
-        self.run_from(None, plan, sink)
+    fn run(&mut self, plan: &[Operator], demand: Demand, sink: Sink<'_, 'a>) -> Result<Flow> {
+        let (source, stage) = self.run_to_last_stage(plan)?;
+        let mut input = Input::of(stage);
+        input.source = source.as_ref().map(|it| (&it.0, it.1));
+        input.demand = demand;
+        let flow = self.run_stage(&input, sink)?;
+        self.vacate(plan.last()).map(|()| flow)
     }
 
-    /// As [`Self::run`], with a source as in [`Input`].
-    fn run_from<'p>(
+    /// Returns the rows at the last [`Op::Eager`], and the operators after it.
+    fn run_to_last_stage<'p>(
         &mut self,
-        mut source: Option<(Table<'a>, &'p [Slot])>,
-        mut plan: &'p [Operator],
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
-        let last = plan.last();
-        loop {
-            let barrier = plan.iter().enumerate().find_map(|(at, it)| match &it.op {
-                Op::Eager(slots) => Some((at, &slots[..])),
-                _ => None,
-            });
-            let input = Input {
-                operators: barrier.map_or(plan, |it| &plan[..it.0]),
-                source: source.as_ref().map(|it| (&it.0, it.1)),
-                consumer: None,
+        plan: &'p [Operator],
+    ) -> Result<(Held<'a, 'p>, &'p [Operator])> {
+        let (mut source, mut start): (Held<'a, 'p>, _) = (None, 0);
+        for (at, operator) in plan.iter().enumerate() {
+            let Op::Eager(slots) = &operator.op else {
+                continue;
             };
-            let Some((at, slots)) = barrier else {
-                let flow = self.run_stage(input, sink)?;
-                return self.vacate(last).map(|()| flow);
-            };
+            let mut input = Input::of(&plan[start..at]);
+            input.source = source.as_ref().map(|it| (&it.0, it.1));
             let mut table = Table::new(self.budget, slots.len());
-            let _ = self.run_stage(input, &mut |it| table.save(&it.row, slots))?;
-            self.count_rows(&plan[at], table.len());
-            self.vacate(plan.get(at))?;
-            source = Some((table, slots));
-            plan = &plan[at + 1..];
+            let _ = self.run_stage(&input, &mut |it| table.save(&it.row, slots))?;
+            self.count_rows(operator, table.len());
+            self.vacate(Some(operator))?;
+            (source, start) = (Some((table, slots)), at + 1);
         }
+        Ok((source, &plan[start..]))
     }
 
     /// Runs a plan for its effects.
     fn run_through(&mut self, plan: &[Operator]) -> Result<()> {
-        self.run(plan, &mut |_| Ok(Flow::Continue)).map(drop)
+        (self.run(plan, Demand::ALL, &mut |_| Ok(Flow::Continue))).map(drop)
     }
 
     fn run_into_table(&mut self, plan: &[Operator], slots: &[Slot]) -> Result<Table<'a>> {
         let mut table = Table::new(self.budget, slots.len());
-        let _ = self.run(plan, &mut |it| table.save(&it.row, slots))?;
+        let _ = self.run(plan, Demand::ALL, &mut |it| table.save(&it.row, slots))?;
         Ok(table)
     }
 
-    fn enter_stage(&mut self, input: Input<'_>) -> Result<()> {
+    fn enter_stage(&mut self, input: &Input<'_>) -> Result<()> {
         self.running_operators += input.operators.len();
         if self.running_operators > RUNNING_OPERATORS_MAX {
             return Err(too_deep());
@@ -321,40 +349,49 @@ impl<'a> Executor<'a> {
         Ok(())
     }
 
-    fn run_stage(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+    fn run_stage(&mut self, input: &Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
         self.enter_stage(input)?;
-        let flow = self.produce(input, sink);
+        let flow = self.produce_rows(*input, sink);
         self.running_operators -= input.operators.len();
         flow
     }
 
-    /// Gives each row of the input to `sink`.
-    fn produce(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+    /// Gives `sink` the rows of the input. No batch is empty.
+    fn produce<'v>(&mut self, input: Input<'v>, sink: BatchSink<'_, 'a, 'v>) -> Result<Flow>
+    where
+        'a: 'v,
+    {
         if let Some(fragment) = self.pushed(input) {
-            return self.produce_pushed(fragment, input, sink);
+            return self.produce_pushed(fragment, input, &mut |it| sink(it, Batch::current()));
         }
-        if let Some(flow) = self.stream(input, &mut |it, batch| it.each_row(&batch, sink)) {
-            return flow;
+        match input.operators.last() {
+            Some(last) if self.row_counts.is_some() => {
+                self.operate(last, &input, &mut |it, batch| {
+                    it.count_rows(last, batch.len);
+                    sink(it, batch)
+                })
+            }
+            Some(last) => self.operate(last, &input, sink),
+            None => self.produce_source(&input, sink),
         }
-        let Some((last, operators)) = input.operators.split_last() else {
-            return match input.source {
-                Some((table, slots)) => self.replay(table, slots, sink),
-                None => sink(self),
-            };
+    }
+
+    fn produce_source<'v>(&mut self, input: &Input<'v>, sink: BatchSink<'_, 'a, 'v>) -> Result<Flow>
+    where
+        'a: 'v,
+    {
+        let Some((table, slots)) = input.source else {
+            return sink(self, Batch::current());
         };
-        let next = input.consumer;
-        let input = Input {
-            operators,
-            consumer: Some(last),
-            ..input
-        };
-        if self.row_counts.is_none() {
-            return self.operate((&last.op, next), input, sink);
-        }
-        self.operate((&last.op, next), input, &mut |it| {
-            it.count_rows(last, 1);
-            sink(it)
+        let (rows, pace) = (&Batch::current(), &mut self.pace(input.demand));
+        self.by_rows((rows, slots), pace, sink, &mut |it, sink| {
+            it.replay(table, slots, sink)
         })
+    }
+
+    /// Makes each row of the input the current one.
+    fn produce_rows(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+        self.produce(input, &mut |it, batch| it.each_row(&batch, sink))
     }
 
     /// Gives all rows of the input to `take`.
@@ -363,7 +400,8 @@ impl<'a> Executor<'a> {
         input: Input<'_>,
         mut take: impl FnMut(&mut Self) -> Result<()>,
     ) -> Result<()> {
-        let _ = self.produce(input, &mut |it| take(it).map(|()| Flow::Continue))?;
+        let input = input.with_demand(Demand::ALL);
+        let _ = self.produce_rows(input, &mut |it| take(it).map(|()| Flow::Continue))?;
         self.vacate(input.consumer)
     }
 
@@ -376,74 +414,55 @@ impl<'a> Executor<'a> {
         Ok(())
     }
 
-    fn operate(
+    /// Runs the last operator of `whole` on its input.
+    fn operate<'v>(
+        &mut self,
+        operator: &'v Operator,
+        whole: &Input<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow>
+    where
+        'a: 'v,
+    {
+        let (input, pace) = (whole.before(operator), &mut self.pace(whole.demand));
+        match &operator.op {
+            Op::Distinct(slots) => self.distinct(slots, input, sink),
+            Op::Slice(window) => self.slice(window, input, sink),
+            Op::HashJoin(join) => self.hash_join((operator, join), input, pace, sink),
+            // In a fragment, dry runs have fetched for the rows of nested plans.
+            Op::Prefetch(_) if self.worker.is_some() => self.produce(input, sink),
+            Op::Aggregate(_)
+            | Op::Count(_)
+            | Op::Sort(_)
+            | Op::Prefetch(_)
+            | Op::LookAhead(_)
+            | Op::Batches(_) => {
+                let rows = (&Batch::current(), self.gathered_slots(operator, pace));
+                self.by_rows(rows, pace, sink, &mut |it, sink| {
+                    it.hold_rows((&operator.op, whole.consumer), input, sink)
+                })
+            }
+            _ => self.produce(input, &mut |it, batch| {
+                it.operate_on_batch(operator, batch, pace, sink)
+            }),
+        }
+    }
+
+    /// Runs an operator that takes many rows before it yields one.
+    fn hold_rows(
         &mut self,
         (op, next): (&Op, Option<&Operator>),
         input: Input<'_>,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         match op {
-            Op::Expand(hop, seek) => self.expand(hop, seek.as_deref(), input, sink),
+            Op::Aggregate(aggregate) => self.aggregate(aggregate, input, sink),
             Op::Count(count) => self.count(count, input, sink),
-            Op::HashJoin(join) => self.hash_join(join, input, sink),
+            Op::Sort(sort) => self.sort(sort, input, sink),
             Op::Prefetch(prefetch) => self.prefetch(prefetch, input, sink),
             Op::LookAhead(it) => self.look_ahead((it, next), input, sink),
-            Op::Filter(conditions) => self.filter(conditions, input, sink),
-            Op::Project(items) => self.project(items, input, sink),
-            Op::Distinct(slots) => self.distinct(slots, input, sink),
-            Op::Aggregate(aggregate) => self.aggregate(aggregate, input, sink),
-            Op::Sort(sort) => self.sort(sort, input, sink),
-            Op::Slice(window) => self.slice(window, input, sink),
             Op::Batches(batches) => self.batches(batches, input, sink),
-            _ => self.produce(input, &mut |it| it.operate_on_row(op, sink)),
-        }
-    }
-
-    /// Runs an operator that keeps nothing from one row to the next.
-    fn operate_on_row(&mut self, op: &Op, sink: Sink<'_, 'a>) -> Result<Flow> {
-        if !self.program.csv_origins.is_empty() {
-            self.graph.line = self.current_line();
-        }
-        match op {
-            Op::Select(select) => self.select(select, sink),
-            Op::LoadCsv(load) => self.load_csv(load, sink),
-            Op::Scan(scan) => self.scan(scan, sink),
-            Op::Lookup(lookup) => self.lookup(lookup, sink),
-            Op::Ends(ends) => self.ends(ends, sink),
-            Op::NeighborJoin(join) => self.neighbor_join(join, sink),
-            Op::CountNodes(label, slot) => self.count_nodes(*label, *slot, sink),
-            Op::VariableExpand(expand) => self.variable_expand(expand, sink),
-            Op::Shortest(shortest) => self.shortest(shortest, sink),
-            Op::Repeat(repeat) => self.repeat(repeat, sink),
-            Op::Path(parts) => self.build_path(parts).and_then(|()| sink(self)),
-            Op::Unwind(list, slot) => self.unwind(list, *slot, sink),
-            Op::Optional(plan, slots) => self.optional(plan, slots, sink),
-            Op::Apply(plan) => self.run_once(plan, sink),
-            Op::Run(plan) => self.run_through(plan).and_then(|()| sink(self)),
-            Op::Union(plans) => self.union(plans, sink),
-            Op::Call(call) => self.call(call, sink),
-            Op::Show(listing, columns) => self.show(*listing, columns, sink),
-            Op::Create(creations) => self.create(creations, false).and_then(|()| sink(self)),
-            Op::Merge(merge) => self.merge(merge, sink),
-            Op::Update(updates) => self.update(updates).and_then(|()| sink(self)),
-            Op::Delete { detach, targets } => {
-                self.delete(*detach, targets).and_then(|()| sink(self))
-            }
-            Op::Expand(..)
-            | Op::Count(_)
-            | Op::HashJoin(_)
-            | Op::Prefetch(_)
-            | Op::LookAhead(_)
-            | Op::Filter(_)
-            | Op::Project(_)
-            | Op::Distinct(_)
-            | Op::Aggregate(_)
-            | Op::Sort(_)
-            | Op::Slice(_)
-            | Op::Batches(_)
-            | Op::Eager(_) => {
-                unreachable!("`operate` and `run` handle the operators that span rows")
-            }
+            _ => unreachable!("no other operator holds rows"),
         }
     }
 

@@ -3,9 +3,10 @@
 use engram_types::planted;
 use rustc_hash::FxHashMap;
 
+use super::batch::Demand;
 use super::expand::HUB_DEGREE_MIN;
 use super::reuse::Run;
-use super::table::{ENTRY_BYTES, Table};
+use super::table::ENTRY_BYTES;
 use super::{Executor, Flow, Sink, proceed};
 use crate::error::Result;
 use crate::plan::operator::{Hop, NeighborJoin};
@@ -62,10 +63,7 @@ impl<'a> Executor<'a> {
             None => {
                 let (mut matches, mut is_whole) = (Matches::default(), true);
                 let (bytes_max, mut held) = (self.matches.bytes_max(), self.budget.reserve());
-                // With this as its source, the plan runs on batches from its first operator.
-                let mut current = Table::new(self.budget, 0);
-                let _ = current.save(&self.row, &[])?;
-                proceed!(self.run_from(Some((current, &[])), &join.build, &mut |it| {
+                proceed!(self.run(&join.build, Demand::ALL, &mut |it| {
                     matches.push(join, &it.row);
                     held.cover(matches.bytes)?;
                     if matches.bytes <= bytes_max {

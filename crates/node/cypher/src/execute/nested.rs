@@ -1,7 +1,8 @@
-//! Operators that run plans of their own, or gather rows into batches.
+//! Operators that run plans of their own, or hold rows back until the store has fetched for them.
 
 use engram_types::planted;
 
+use super::batch::{BatchSink, Demand, Pace};
 use super::table::{Groups, Table};
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
@@ -28,12 +29,12 @@ struct JoinTable<'a> {
 impl<'a> Executor<'a> {
     pub(super) fn optional(
         &mut self,
-        plan: &[Operator],
-        slots: &[Slot],
+        (plan, slots): (&[Operator], &[Slot]),
+        demand: Demand,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let mut has_rows = false;
-        let flow = self.run_once(plan, &mut |it| {
+        let flow = self.run_once(plan, demand, &mut |it| {
             has_rows = true;
             sink(it)
         })?;
@@ -44,26 +45,32 @@ impl<'a> Executor<'a> {
         sink(self)
     }
 
-    pub(super) fn union(&mut self, plans: &[Plan], sink: Sink<'_, 'a>) -> Result<Flow> {
+    pub(super) fn union(
+        &mut self,
+        plans: &[Plan],
+        demand: Demand,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
         for plan in plans {
-            proceed!(self.run(plan, sink));
+            proceed!(self.run(plan, demand, sink));
         }
         Ok(Flow::Continue)
     }
 
     pub(super) fn subquery(&mut self, subquery: &Subquery) -> Result<Value> {
         let (mut count, mut values, mut held) = (0, Vec::new(), self.budget.reserve());
-        let _ = self.run(&subquery.plan, &mut |it| {
+        let (demand, flow) = match subquery.result {
+            SubqueryResult::Exists | SubqueryResult::First(_) => (Demand::FIRST, Flow::Stop),
+            SubqueryResult::Count | SubqueryResult::Collect(_) => (Demand::ALL, Flow::Continue),
+        };
+        let _ = self.run(&subquery.plan, demand, &mut |it| {
             count += 1;
             if let SubqueryResult::Collect(expr) | SubqueryResult::First(expr) = &subquery.result {
                 let value = it.evaluate(expr)?;
                 held.grow(value.size_bytes())?;
                 values.push(value);
             }
-            Ok(match subquery.result {
-                SubqueryResult::Exists | SubqueryResult::First(_) => Flow::Stop,
-                SubqueryResult::Count | SubqueryResult::Collect(_) => Flow::Continue,
-            })
+            Ok(flow)
         })?;
         match subquery.result {
             SubqueryResult::Exists => Ok(Value::Bool(count > 0)),
@@ -73,14 +80,18 @@ impl<'a> Executor<'a> {
         }
     }
 
-    pub(super) fn hash_join(
+    pub(super) fn hash_join<'v>(
         &mut self,
-        join: &HashJoin,
-        input: Input<'_>,
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
+        (operator, join): (&'v Operator, &HashJoin),
+        input: Input<'v>,
+        pace: &mut Pace,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow>
+    where
+        'a: 'v,
+    {
         let (mut built, mut key) = (None, Vec::new());
-        self.produce(input, &mut |it| {
+        let mut probe = |it: &mut Self, sink: Sink<'_, 'a>| {
             let table = match &mut built {
                 Some(table) => table,
                 None => built.insert(it.build(join)?),
@@ -95,6 +106,10 @@ impl<'a> Executor<'a> {
                 proceed!(sink(it));
             }
             Ok(Flow::Continue)
+        };
+        let slots = self.gathered_slots(operator, pace);
+        self.produce(input, &mut |it, batch| {
+            it.by_rows((&batch, slots), pace, sink, &mut probe)
         })
     }
 
@@ -111,7 +126,7 @@ impl<'a> Executor<'a> {
         let mut rows = Table::new(self.budget, join.saved.len());
         let (mut keys, mut held) = (Groups::new(self.budget), self.budget.reserve());
         let (mut members, mut key) = (Vec::<Vec<usize>>::new(), Vec::new());
-        let _ = self.run(&join.build, &mut |it| {
+        let _ = self.run(&join.build, Demand::ALL, &mut |it| {
             if !it.join_key(&join.build_keys, &mut key)? {
                 return Ok(Flow::Continue);
             }
@@ -143,10 +158,6 @@ impl<'a> Executor<'a> {
         input: Input<'_>,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        // In a fragment only nested plans run row by row, and their dry runs have fetched for many rows.
-        if self.worker.is_some() {
-            return self.produce(input, sink);
-        }
         let saved = &prefetch.saved[..];
         let mut table = Table::new(self.budget, saved.len());
         let (mut nodes, mut rows_max) = (Vec::new(), PREFETCH_ROWS_MIN.get());
@@ -171,7 +182,7 @@ impl<'a> Executor<'a> {
             nodes.clear();
             flow
         };
-        let outcome = self.produce(input, &mut |it| {
+        let outcome = self.produce_rows(input, &mut |it| {
             if let Value::Node(node) = it.row[prefetch.node] {
                 nodes.push(node);
             }

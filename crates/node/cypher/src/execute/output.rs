@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use super::Executor;
-use super::batch::{Batch, Consumer, Partial, Task};
+use super::batch::{Consumer, Partial, Task};
 use super::nested::PREFETCH_ROWS_MAX;
 use super::table::{BYTES_PER_WORK, ENTRY_BYTES, Table};
 use crate::budget::{Budget, Reservation};
@@ -138,10 +138,6 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Results<'a, 'v> {
     fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
         let (executor, slots) = (&*executor, self.slots);
         self.push(executor, slots.iter().map(|&it| &executor.row[it]))
-    }
-
-    fn take_batch(&mut self, _: &mut Executor<'a>, _: &mut Batch<'v>) -> Result<()> {
-        Ok(())
     }
 
     fn task(&self) -> Option<Task<'v>> {

@@ -3,6 +3,7 @@
 use engram_types::planted;
 use rustc_hash::FxHashSet;
 
+use super::batch::Demand;
 use super::expand::relationships_in;
 use super::table::ENTRY_BYTES;
 use super::{Executor, Flow, Sink, proceed};
@@ -227,7 +228,7 @@ impl<'a> Executor<'a> {
             if taken.len() < max {
                 let first = pending.len();
                 self.row[op.entry] = Value::Node(node);
-                let _ = self.run(&op.body, &mut |it| {
+                let _ = self.run(&op.body, Demand::ALL, &mut |it| {
                     pending.extend(it.repetition(op, &trail)?.map(|it| (taken.len(), it)));
                     held.cover((pending.len() + taken.len()) * bytes)
                         .map(|()| Flow::Continue)

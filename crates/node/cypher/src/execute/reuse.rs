@@ -4,6 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use engram_types::planted;
 
+use super::batch::Demand;
 use super::cache::Kept;
 use super::table::is_same;
 use super::{Executor, Flow, Sink, proceed};
@@ -123,9 +124,14 @@ impl<'a> Executor<'a> {
     }
 
     /// As [`Self::run`]. Rows are kept while they pass, so a plan never runs further than its consumer wants.
-    pub(super) fn run_once(&mut self, plan: &[Operator], sink: Sink<'_, 'a>) -> Result<Flow> {
+    pub(super) fn run_once(
+        &mut self,
+        plan: &[Operator],
+        demand: Demand,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
         let Some(reuse @ (_, Reusable { outputs: slots, .. })) = self.reuse_of(plan) else {
-            return self.run(plan, sink);
+            return self.run(plan, demand, sink);
         };
         // The consumer may load other rows, so the inputs are read first.
         let (version, run) = (self.graph.buffer.version, run_of(reuse, &self.row));
@@ -136,8 +142,8 @@ impl<'a> Executor<'a> {
                 self.vacate(plan.last())?;
                 (flow, known)
             }
-            Some(None) => self.record(plan, slots, self.results.bytes_max(), sink)?,
-            None => self.record(plan, slots, FIRST_RUN_BYTES_MAX.get(), sink)?,
+            Some(None) => self.record((plan, demand), slots, self.results.bytes_max(), sink)?,
+            None => self.record((plan, demand), slots, FIRST_RUN_BYTES_MAX.get(), sink)?,
         };
         if let Some(kept) = kept {
             self.put_result(run, version, kept);
@@ -162,14 +168,14 @@ impl<'a> Executor<'a> {
     /// Also returns the outcome, if the run was complete, and took more work than repeating its rows would.
     fn record(
         &mut self,
-        plan: &[Operator],
+        (plan, demand): (&[Operator], Demand),
         slots: &[Slot],
         bytes_max: usize,
         sink: Sink<'_, 'a>,
     ) -> Result<(Flow, Option<Kept<'a, Outcome>>)> {
         let (mut outcome, mut held) = (Some(Outputs::default()), self.budget.reserve());
         let (mut is_complete, mut excused) = (true, self.budget.work_done());
-        let flow = self.run(plan, &mut |it| {
+        let flow = self.run(plan, demand, &mut |it| {
             if let Some(outputs) = &mut outcome {
                 let values = slots.iter().map(|slot| &it.row[*slot]);
                 outputs.bytes += values.clone().map(Value::size_bytes).sum::<usize>();

@@ -1,8 +1,8 @@
-//! Operators that filter, extend, multiply or cut off rows.
+//! Operators that multiply rows, or drop some by their position.
 
+use super::batch::{Batch, BatchSink, positions};
 use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
-use crate::budget::Reservation;
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::Function;
 use crate::plan::expression::{Expr, Slot};
@@ -10,21 +10,6 @@ use crate::plan::operator::Window;
 use crate::value::Value;
 
 impl<'a> Executor<'a> {
-    pub(super) fn filter(
-        &mut self,
-        conditions: &[Expr],
-        input: Input<'_>,
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
-        self.produce(input, &mut |it| {
-            if it.all_hold(conditions)? {
-                sink(it)
-            } else {
-                Ok(Flow::Continue)
-            }
-        })
-    }
-
     #[inline]
     pub(super) fn all_hold(&mut self, conditions: &[Expr]) -> Result<bool> {
         for condition in conditions {
@@ -33,35 +18,6 @@ impl<'a> Executor<'a> {
             }
         }
         Ok(true)
-    }
-
-    pub(super) fn project(
-        &mut self,
-        items: &[(Slot, Expr)],
-        input: Input<'_>,
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
-        let mut held = self.budget.reserve();
-        self.produce(input, &mut |it| {
-            it.project_row(items, &mut held)?;
-            sink(it)
-        })
-    }
-
-    /// `held` covers the new values until the next row.
-    #[inline]
-    pub(super) fn project_row(
-        &mut self,
-        items: &[(Slot, Expr)],
-        held: &mut Reservation<'a>,
-    ) -> Result<()> {
-        held.clear();
-        for (slot, expr) in items {
-            let value = self.evaluate(expr)?;
-            held.grow(expr.new_bytes(&value))?;
-            self.row[*slot] = value;
-        }
-        Ok(())
     }
 
     pub(super) fn unwind(&mut self, list: &Expr, slot: Slot, sink: Sink<'_, 'a>) -> Result<Flow> {
@@ -115,52 +71,76 @@ impl<'a> Executor<'a> {
         Ok(Flow::Continue)
     }
 
-    pub(super) fn distinct(
+    pub(super) fn distinct<'v>(
         &mut self,
         slots: &[Slot],
-        input: Input<'_>,
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
+        input: Input<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow>
+    where
+        'a: 'v,
+    {
         let (mut seen, mut key) = (Groups::new(self.budget), Vec::new());
-        let mut take_row = |it: &mut Self, seen: &mut Groups<'_>, sink: Sink<'_, 'a>| {
-            key.extend(slots.iter().map(|&slot| it.row[slot].clone()));
-            match seen.len() == seen.number(&mut key)? {
-                true => sink(it),
-                false => Ok(Flow::Continue),
-            }
-        };
-        let streamed = self.stream(input, &mut |it, batch| {
-            let columns = slots.iter().map(|slot| it.slot_cells(*slot, &batch));
-            let Some(columns) = (columns.collect::<Option<Vec<_>>>()).filter(|it| !it.is_empty())
-            else {
-                return it.each_row(&batch, &mut |it| take_row(it, &mut seen, sink));
-            };
+        self.produce(input, &mut |it, mut batch| {
             let mut next = seen.len();
-            for (at, number) in seen.numbers(&columns)?.into_iter().enumerate() {
-                if number == next {
-                    next += 1;
-                    batch.load(at, &mut it.row);
-                    proceed!(sink(it));
-                }
+            let numbers = it.number_rows((&batch, slots), &mut seen, &mut key)?;
+            let are_new = numbers.into_iter().map(|number| {
+                let is_new = number == next;
+                next += usize::from(is_new);
+                is_new
+            });
+            batch.retain(&positions(are_new));
+            match batch.len {
+                0 => Ok(Flow::Continue),
+                _ => sink(it, batch),
             }
-            Ok(Flow::Continue)
-        });
-        streamed.unwrap_or_else(|| self.produce(input, &mut |it| take_row(it, &mut seen, sink)))
+        })
     }
 
-    pub(super) fn slice(
+    fn number_rows<'v>(
+        &mut self,
+        (batch, slots): (&Batch<'v>, &[Slot]),
+        seen: &mut Groups<'_>,
+        key: &mut Vec<Value>,
+    ) -> Result<Vec<usize>>
+    where
+        'a: 'v,
+    {
+        if !batch.is_current_row()
+            && !slots.is_empty()
+            && let Some(columns) =
+                (slots.iter().map(|it| self.slot_cells(*it, batch))).collect::<Option<Vec<_>>>()
+        {
+            return seen.numbers(&columns);
+        }
+        let numbers = (0..batch.len).map(|at| {
+            batch.load(at, &mut self.row);
+            key.extend(slots.iter().map(|it| self.row[*it].clone()));
+            seen.number(key)
+        });
+        numbers.collect()
+    }
+
+    pub(super) fn slice<'v>(
         &mut self,
         window: &Window,
-        input: Input<'_>,
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
+        input: Input<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow>
+    where
+        'a: 'v,
+    {
         let (skip, end) = self.window(window)?;
         let (mut seen, mut flow) = (0, Flow::Continue);
         if skip < end {
-            let _ = self.produce(input, &mut |it| {
-                seen += 1;
-                if seen > skip {
-                    flow = sink(it)?;
+            let _ = self.produce(input, &mut |it, mut batch| {
+                let rows = skip.saturating_sub(seen)..batch.len.min(end - seen);
+                seen += batch.len;
+                if !rows.is_empty() {
+                    if rows.len() < batch.len {
+                        batch.retain(&Vec::from_iter(rows.map(|it| it as u32)));
+                    }
+                    flow = sink(it, batch)?;
                 }
                 Ok(if seen < end { flow } else { Flow::Stop })
             })?;

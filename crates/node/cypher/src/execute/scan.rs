@@ -12,18 +12,6 @@ use crate::transaction::Entity;
 use crate::value::Value;
 
 impl<'a> Executor<'a> {
-    pub(super) fn scan(&mut self, scan: &Scan, sink: Sink<'_, 'a>) -> Result<Flow> {
-        for node in self.candidates(scan)? {
-            let node = node?;
-            self.budget.work(1)?;
-            if !self.graph.is_deleted(Entity::Node(node)) {
-                self.row[scan.slot] = Value::Node(node);
-                proceed!(sink(self));
-            }
-        }
-        Ok(Flow::Continue)
-    }
-
     pub(super) fn candidates(&mut self, scan: &Scan) -> Result<Nodes<'a>> {
         self.budget.work(1)?;
         if let Some(nodes) = self.joined_nodes(scan)? {

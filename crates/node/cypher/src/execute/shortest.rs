@@ -2,6 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
+use super::batch::Demand;
 use super::paths::{Walk, length_range};
 use super::table::ENTRY_BYTES;
 use super::{Executor, Flow, Sink};
@@ -115,7 +116,7 @@ impl<'a> Executor<'a> {
     ) -> Result<bool> {
         self.budget.work(1)?;
         self.store_steps(&op.hop, steps)?;
-        offers.flow = self.run(&op.check, &mut |it| {
+        offers.flow = self.run(&op.check, Demand::ALL, &mut |it| {
             offers.has_passed = true;
             (offers.sink)(it)
         })?;

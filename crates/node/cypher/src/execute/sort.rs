@@ -69,7 +69,7 @@ impl<'a> Executor<'a> {
         else {
             return Ok(None);
         };
-        let (labels, mut count) = (self.tokens(&pipeline.start.labels)?, end);
+        let (labels, mut count) = (self.tokens(&pipeline.scan.labels)?, end);
         while let Some([first, written]) = self
             .columns()
             .and_then(|it| it.first_nodes(&labels, (key, sort.keys[0].1), count))
@@ -200,6 +200,10 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
             self.keys.push(executor.evaluate(key)?);
         }
         self.keep_row(executor)
+    }
+
+    fn reads_columns(&self) -> bool {
+        self.end < usize::MAX
     }
 
     fn task(&self) -> Option<Task<'v>> {

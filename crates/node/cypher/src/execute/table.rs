@@ -6,7 +6,7 @@ use std::sync::Arc;
 use engram_types::value::Cell;
 use hashbrown::HashTable;
 
-use super::batch::{Batch, Consumer, Partial, Task};
+use super::batch::{Consumer, Partial, Task};
 use super::{Executor, Flow};
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
@@ -121,10 +121,6 @@ impl<'a, 'v> Collecting<'a, 'v> {
 impl<'a: 'v, 'v> Consumer<'a, 'v> for Collecting<'a, 'v> {
     fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
         self.table.save(&executor.row, self.slots).map(drop)
-    }
-
-    fn take_batch(&mut self, _: &mut Executor<'a>, _: &mut Batch<'v>) -> Result<()> {
-        Ok(())
     }
 
     fn task(&self) -> Option<Task<'v>> {

@@ -1,5 +1,6 @@
 //! `CALL { .. } IN TRANSACTIONS`.
 
+use super::batch::Demand;
 use super::table::Table;
 use super::{Executor, Flow, Input, Sink};
 use crate::error::{Error, ErrorKind, Result};
@@ -150,7 +151,9 @@ impl<'a> Executor<'a> {
         for at in part {
             self.budget.work(1)?;
             self.load(run.waiting.row(at), &op.inputs);
-            let _ = self.run(&op.body, &mut |it| rows.save(&it.row, &op.saved))?;
+            let _ = self.run(&op.body, Demand::ALL, &mut |it| {
+                rows.save(&it.row, &op.saved)
+            })?;
         }
         // An error of the commit belongs to no single row.
         self.forget_line();

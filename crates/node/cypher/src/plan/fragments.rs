@@ -70,16 +70,15 @@ impl<'p> Fragment<'p> {
 /// Fragments that end with the same operator are alternatives, and the better comes first.
 pub(crate) fn fragments(program: &Program) -> Vec<Fragment<'_>> {
     let mut finder = Finder {
-        reads: vec![0; program.is_read.len()],
+        reads: program.read_counts().to_vec(),
         holds_nodes: vec![false; program.is_read.len()],
         found: Vec::new(),
     };
-    walk(&program.plan, &mut |it| finder.note(it));
-    (program.columns.iter()).for_each(|it| finder.reads[it.1] += 1);
-    for origin in &program.csv_origins {
-        finder.reads[origin.file] += 1;
-        finder.reads[origin.line] += 1;
-    }
+    walk(&program.plan, &mut |it| {
+        if let Use::Plan(plan) = it {
+            plan.iter().for_each(|it| finder.note_nodes(&it.op));
+        }
+    });
     finder.search(&program.plan, Repeats::No);
     finder.found
 }
@@ -115,14 +114,6 @@ struct Finder<'p> {
 }
 
 impl<'p> Finder<'p> {
-    fn note(&mut self, used: Use<'p>) {
-        match used {
-            Use::Read(slot) => self.reads[slot] += 1,
-            Use::Plan(plan) => plan.iter().for_each(|it| self.note_nodes(&it.op)),
-            Use::Write(_) | Use::Expr(_) => {}
-        }
-    }
-
     fn note_nodes(&mut self, op: &Op) {
         let items = match op {
             Op::Prefetch(it) => return self.holds_nodes[it.node] = true,

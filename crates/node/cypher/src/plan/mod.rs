@@ -14,6 +14,7 @@ pub(crate) mod hints;
 mod inputs;
 pub(crate) mod look_ahead;
 pub(crate) mod operator;
+mod outputs;
 mod pattern;
 pub(crate) mod point;
 mod projection;
@@ -22,7 +23,7 @@ mod subqueries;
 mod updates;
 pub(crate) mod walk;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use engram_types::planted;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -61,6 +62,7 @@ pub(crate) struct Program {
     /// One for each `LOAD CSV`. Errors name the row that these slots show.
     pub csv_origins: Vec<CsvOrigin>,
     pub reusables: Reusables,
+    read_counts: OnceLock<Vec<usize>>,
 }
 
 /// What a plan depends on, apart from the syntax tree.
@@ -241,6 +243,7 @@ impl<'q> Planner<'q> {
             writes: self.sources.writes,
             csv_origins: self.csv_origins,
             reusables: self.reusables,
+            read_counts: OnceLock::new(),
         }
     }
 
@@ -440,6 +443,7 @@ impl<'q> Planner<'q> {
             estimated_rows: self.frame.rows,
             details,
             subqueries: std::mem::take(&mut self.subqueries),
+            outputs: OnceLock::new(),
         });
         self.operator_count += 1;
     }

@@ -3,7 +3,7 @@
 //! A plan is a list: each operator takes the rows of the one before it, and the first takes one row, the current one.
 
 use std::ops::{Bound, Range};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::expression::{Expr, Name, Slot, Subquery};
 use crate::error::Result;
@@ -25,11 +25,20 @@ pub(crate) struct Operator {
     pub details: String,
     /// The subqueries in its expressions.
     pub subqueries: Vec<Arc<Subquery>>,
+    pub(super) outputs: OnceLock<Vec<Slot>>,
 }
 
 impl Operator {
     pub fn is_prefetch(&self) -> bool {
         matches!(self.op, Op::Prefetch(_))
+    }
+
+    /// The plan of an optional match, if it can take many rows at once.
+    pub fn joint_plan(&self) -> Option<&[Operator]> {
+        match &self.op {
+            Op::Optional(plan, _) if plan.iter().all(|it| it.op.is_pattern_step()) => Some(plan),
+            _ => None,
+        }
     }
 }
 

@@ -173,7 +173,12 @@ impl<'p> Walker<'_, 'p> {
         self.hop(&repeat.hop);
         self.write(repeat.entry);
         self.plan(&repeat.body);
-        repeat.variables.iter().for_each(|it| self.write(it.1));
+        self.read(&[repeat.exit]);
+        self.read(&repeat.relationships);
+        for &(item, list) in &repeat.variables {
+            self.read(&[item]);
+            self.write(list);
+        }
     }
 
     fn steps(&mut self, hop: &Hop, filter: &'p StepFilter) {

@@ -36,11 +36,11 @@ impl Expansion {
         self.origins.resize(self.nodes.len(), origin as u32);
     }
 
-    /// Removes some of the relationships from `start` on.
-    pub(crate) fn remove(&mut self, start: usize, is_removed: impl Fn(u32) -> bool) {
+    /// Removes some of the relationships from `start` on. `is_removed` gets the origin and the relationship.
+    pub(crate) fn remove(&mut self, start: usize, mut is_removed: impl FnMut(u32, u32) -> bool) {
         let mut kept = start;
         for at in start..self.nodes.len() {
-            if !is_removed(self.relationships[at]) {
+            if !is_removed(self.origins[at], self.relationships[at]) {
                 self.lists().into_iter().for_each(|it| it[kept] = it[at]);
                 kept += 1;
             }
@@ -64,7 +64,7 @@ pub struct Way<'a> {
     pub types: &'a [Token],
 }
 
-/// Answers as the [`Store`] does that lends it. All handles of that store are below 2^31.
+/// Answers as the [`Store`] does that lends it.
 pub trait Columns {
     fn node_cells(&self, nodes: &[u32], key: Token) -> Vec<Cell<'_>>;
 

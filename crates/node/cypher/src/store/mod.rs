@@ -1,7 +1,7 @@
 //! The read-only view of a graph that statements run on.
 //!
 //! A [`Store`] is one snapshot, used by one transaction on one thread at a time. Handles and tokens are valid for that
-//! transaction alone. The executor reads no more than a statement needs, so a store may record its reads and validate
+//! transaction alone, and handles are below 2^31. The executor reads no more than a statement needs, so a store may record its reads and validate
 //! them at commit.
 
 mod columns;

@@ -203,7 +203,7 @@ impl<'a> GraphColumns<'_, 'a> {
                 .relationships
                 .may_be_among(&found.relationships[start..])
         {
-            found.remove(start, |it| buffer.relationships.is_deleted(it.into()));
+            found.remove(start, |_, it| buffer.relationships.is_deleted(it.into()));
         }
         Ok(next)
     }

@@ -5,6 +5,7 @@
 mod apoc;
 mod batches;
 mod clauses;
+mod executor;
 mod libraries;
 mod limits;
 mod patterns;

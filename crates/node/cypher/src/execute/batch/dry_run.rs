@@ -10,7 +10,7 @@ use std::cell::Cell;
 
 use engram_types::planted;
 
-use super::{BATCH_ROWS, Batch};
+use super::{Batch, Demand};
 use crate::budget::{Budget, WORK_PER_CHECK};
 use crate::error::{Error, ErrorKind, Result};
 use crate::execute::pushdown::Worker;
@@ -122,11 +122,12 @@ impl<'a> Executor<'a> {
     where
         'a: 'v,
     {
-        let (mut operands, mut size) = (operator.op.operands(), BATCH_ROWS.get());
+        let mut operands = operator.op.operands();
         self.budget.work(batch.len)?;
         if operands.is_empty() {
             let mut discard = |_: &mut Self, _| Ok(Flow::Continue);
-            return self.step(operator, batch.clone(), &mut size, &mut discard);
+            let pace = &mut self.pace(Demand::HOLDING).at_least(usize::MAX);
+            return self.step(operator, batch.clone(), pace, &mut discard);
         }
         operands.retain(|it| self.cells(it, batch).is_none());
         self.each_row(batch, &mut |it| {

@@ -8,6 +8,7 @@ use std::cmp::Ordering;
 
 use engram_types::value::Cell;
 
+use super::safety::Bound;
 use super::{Batch, Column, Texts, positions, similarity};
 use crate::execute::Executor;
 use crate::execute::evaluate::{calculate, compare};
@@ -147,7 +148,8 @@ impl<'a: 'v, 'v> Executor<'a> {
         items: &'v [(Slot, Expr)],
         batch: &Batch<'v>,
     ) -> bool {
-        batch.may_fail(exprs).all(|expr| {
+        let bound = Bound::of(batch);
+        exprs.filter(|it| !bound.cannot_fail(it)).all(|expr| {
             let (mut projected, mut has_all) = (Cow::Borrowed(batch), true);
             walk_expr(expr, &mut |it| {
                 if let Use::Read(slot) = it

@@ -1,36 +1,41 @@
-//! Runs scans, and the operators after them, on batches of rows, where the store has columns.
+//! The rows that pass between operators.
 //!
-//! A batch holds a column for each slot that those operators have filled. Other slots are read from the current row. If
-//! an expression cannot be computed on the columns of a batch, the ordinary evaluator takes that batch row by row.
+//! A batch has a column for each slot that differs between its rows, and the current row has the other slots. If an
+//! expression cannot be computed on the columns, the evaluator takes the rows one by one.
 //!
-//! What must hold: the rows, their order and the first error are those of running row by row (`CYPHER batches=off`).
+//! What must hold: the rows, their order and the first error are those of batches of one row (`CYPHER batches=off`).
 
 mod dry_run;
+mod expand;
 mod expressions;
+mod feed;
 mod gather;
 mod matches;
 mod operators;
 mod optional;
+mod pace;
 mod parallel;
 mod paths;
-mod pipeline;
+mod safety;
+mod scan;
 mod seeds;
 mod similarity;
 mod texts;
 
+use std::borrow::Cow;
 use std::rc::Rc;
 
 use engram_types::planted;
 use engram_types::value::Cell;
 
+pub(super) use self::feed::Consumer;
+pub(super) use self::pace::{Demand, Pace};
 pub use self::parallel::share_small_scans;
 pub(super) use self::parallel::{Partial, Task};
-use self::pipeline::Pipeline;
 pub(super) use self::texts::Texts;
-use super::{Executor, Flow, Input, Sink, proceed};
+use super::{Executor, Flow, Sink, proceed};
 use crate::error::Result;
-use crate::plan::expression::{Expr, Slot};
-use crate::plan::operator::{Op, Operator, Scan};
+use crate::plan::expression::Slot;
 use crate::store::NO_HANDLE;
 use crate::transaction::{GraphColumns, narrow, widen};
 use crate::value::Value;
@@ -143,11 +148,25 @@ impl<'v> Column<'v> {
 }
 
 impl<'v> Batch<'v> {
-    fn of_nodes(slot: Slot, nodes: &[u32]) -> impl Iterator<Item = Self> {
-        nodes.chunks(BATCH_ROWS.get()).map(move |nodes| Self {
+    /// Just the current row.
+    #[inline]
+    pub fn current() -> Self {
+        Self {
+            len: 1,
+            columns: Vec::new(),
+        }
+    }
+
+    #[inline]
+    pub fn is_current_row(&self) -> bool {
+        self.len == 1 && self.columns.is_empty()
+    }
+
+    fn of_nodes(slot: Slot, nodes: Vec<u32>) -> Self {
+        Self {
             len: nodes.len(),
-            columns: vec![(slot, Column::Nodes(nodes.to_vec()))],
-        })
+            columns: vec![(slot, Column::Nodes(nodes))],
+        }
     }
 
     fn column(&self, slot: Slot) -> Option<&Column<'v>> {
@@ -165,6 +184,20 @@ impl<'v> Batch<'v> {
         match self.column(slot)? {
             Column::Relationships(it) => Some(it),
             _ => None,
+        }
+    }
+
+    /// The slot's node in each row, however it is held. `None` if a row has something else than a node or null.
+    fn handles(&self, slot: Slot, row: &[Value]) -> Option<Cow<'_, [u32]>> {
+        let handle = |cell: Cell<'_>| match cell {
+            Cell::Node(it) => Some(narrow(it)),
+            Cell::Null => Some(NO_HANDLE),
+            _ => None,
+        };
+        match self.column(slot) {
+            Some(Column::Nodes(nodes)) => Some(nodes.into()),
+            Some(column) => (0..self.len).map(|at| handle(column.cell(at))).collect(),
+            None => Some(vec![handle(row[slot].cell()?)?; self.len].into()),
         }
     }
 
@@ -200,8 +233,8 @@ impl<'v> Batch<'v> {
     }
 }
 
-impl<'a: 'v, 'v> Executor<'a> {
-    /// `None` unless the statement runs on batches.
+impl<'a> Executor<'a> {
+    /// `None` if the store has only records.
     #[inline]
     pub(super) fn columns(&self) -> Option<GraphColumns<'_, 'a>> {
         self.columns.map(|stored| GraphColumns {
@@ -210,48 +243,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         })
     }
 
-    /// Gives `sink` the rows of the input in batches. `None` if its last operator does not run on batches.
-    ///
-    /// Batches start small, so that a `LIMIT` reads at most twice the rows that it needs.
     #[inline]
-    pub(super) fn stream(
-        &mut self,
-        input: Input<'v>,
-        sink: BatchSink<'_, 'a, 'v>,
-    ) -> Option<Result<Flow>> {
-        if let Some(pipeline) = self.scanned(input) {
-            return Some(self.stream_scan(&pipeline, sink));
-        }
-        // A later write must not run while earlier rows wait, and a fragment holds its rows back itself.
-        let may_gather = !self.program.writes && self.worker.is_none();
-        let pipeline = may_gather.then(|| self.gathered(input))??;
-        Some(self.gather(&pipeline, 1, &mut |it, steps, batch| {
-            it.produce_batches(steps, batch, sink)
-        }))
-    }
-
-    fn stream_scan(
-        &mut self,
-        pipeline: &Pipeline<'v, &'v Scan>,
-        sink: BatchSink<'_, 'a, 'v>,
-    ) -> Result<Flow> {
-        self.produce(pipeline.before, &mut |it| {
-            let (mut candidates, mut size) = (it.candidates(pipeline.start)?, 1);
-            loop {
-                let nodes = it.next_nodes(&mut candidates, size)?;
-                for batch in Batch::of_nodes(pipeline.start.slot, &nodes) {
-                    it.budget.work(batch.len)?;
-                    it.count_rows(&pipeline.operators[0], batch.len);
-                    proceed!(it.produce_batches(pipeline.steps, &batch, sink));
-                }
-                if nodes.len() < size {
-                    return Ok(Flow::Continue);
-                }
-                size = BATCH_ROWS.get().min(2 * size);
-            }
-        })
-    }
-
     pub(super) fn each_row(&mut self, batch: &Batch<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
         for at in 0..batch.len {
             batch.load(at, &mut self.row);
@@ -259,112 +251,4 @@ impl<'a: 'v, 'v> Executor<'a> {
         }
         Ok(Flow::Continue)
     }
-
-    /// Gives all rows of the input to a consumer, in batches where it can.
-    pub(super) fn feed(
-        &mut self,
-        input: Input<'v>,
-        consumer: &mut dyn Consumer<'a, 'v>,
-    ) -> Result<()> {
-        if let Some(pipeline) = self.scanned(input) {
-            self.consume(pipeline.before, |it| it.feed_scan(&pipeline, consumer))
-        } else if let Some(pipeline) = self.gathered(input) {
-            let _ = self.gather(&pipeline, BATCH_ROWS.get(), &mut |it, steps, batch| {
-                it.feed_steps(steps, batch, consumer)
-            })?;
-            self.vacate(input.consumer)
-        } else {
-            self.consume(input, |it| consumer.take_row(it))
-        }
-    }
-
-    /// Gives a consumer the rows that a pipeline's operators make of these nodes of its scan.
-    pub(super) fn feed_nodes(
-        &mut self,
-        operators: &'v [Operator],
-        nodes: &[u32],
-        consumer: &mut dyn Consumer<'a, 'v>,
-    ) -> Result<()> {
-        let Some((
-            first @ Operator {
-                op: Op::Scan(scan), ..
-            },
-            steps,
-        )) = operators.split_first()
-        else {
-            unreachable!("the pipeline starts from a scan")
-        };
-        for batch in Batch::of_nodes(scan.slot, nodes) {
-            self.budget.work(batch.len)?;
-            self.count_rows(first, batch.len);
-            let _ = self.feed_steps(steps, &batch, consumer)?;
-        }
-        Ok(())
-    }
-
-    /// Gives a consumer the rows that the steps make of a batch.
-    fn feed_steps(
-        &mut self,
-        steps: &'v [Operator],
-        first: &Batch<'v>,
-        consumer: &mut dyn Consumer<'a, 'v>,
-    ) -> Result<Flow> {
-        let Some((
-            last @ Operator {
-                op: Op::Project(items),
-                ..
-            },
-            before,
-        )) = (steps.split_last()).filter(|it| !self.step_of(it.0).is_some_and(|it| it.1.is_nested))
-        else {
-            return self.produce_batches(steps, first, &mut |it, mut batch| {
-                consumer.thin(it, &[], &mut batch);
-                it.feed_batch(batch, consumer)
-            });
-        };
-        self.produce_batches(before, first, &mut |it, mut batch| {
-            consumer.thin(it, items, &mut batch);
-            match batch.len {
-                0 => Ok(Flow::Continue),
-                _ => it.project_batch(items, batch, &mut |it, batch| {
-                    it.count_rows(last, batch.len);
-                    it.feed_batch(batch, consumer)
-                }),
-            }
-        })
-    }
-
-    fn feed_batch(
-        &mut self,
-        mut batch: Batch<'v>,
-        consumer: &mut dyn Consumer<'a, 'v>,
-    ) -> Result<Flow> {
-        if batch.len > 0 {
-            consumer.take_batch(self, &mut batch)?;
-        }
-        self.each_row(&batch, &mut |it| {
-            consumer.take_row(it).map(|()| Flow::Continue)
-        })
-    }
-}
-
-/// An operator that reads all of its input before it yields a row.
-pub(super) trait Consumer<'a, 'v> {
-    /// Takes the current row.
-    fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()>;
-
-    /// Removes from a batch the rows that it can deal with in columns. It gets the others one by one.
-    fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()>;
-
-    /// Removes from a batch rows that it would not keep, before these items are projected. That must hide no error.
-    fn thin(&self, _: &Executor<'a>, _: &'v [(Slot, Expr)], _: &mut Batch<'v>) {}
-
-    /// What another thread can do for it with later rows, if anything.
-    fn task(&self) -> Option<Task<'v>>;
-
-    /// Hands over what it has made of the rows of a task.
-    fn take_partial(&mut self) -> Partial;
-
-    /// Has the same effect as taking the rows of the task.
-    fn merge(&mut self, executor: &mut Executor<'a>, partial: Partial) -> Result<()>;
 }

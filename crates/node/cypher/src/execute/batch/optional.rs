@@ -3,7 +3,8 @@
 use engram_types::planted;
 use rustc_hash::FxHashSet;
 
-use super::{Batch, BatchSink, Column};
+use super::safety::Bound;
+use super::{Batch, BatchSink, Column, Demand, Pace};
 use crate::error::Result;
 use crate::execute::table::key_hash_step;
 use crate::execute::{Executor, Flow, proceed};
@@ -14,10 +15,27 @@ use crate::store::{NO_HANDLE, Way};
 const REUSED_DEGREE_MIN: planted::Limit = planted::limit(16, 3);
 
 impl<'a: 'v, 'v> Executor<'a> {
+    /// The plan of an optional match, unless it runs once for each row, where its results are kept.
+    #[inline]
+    pub(super) fn joined_plan(
+        &self,
+        operator: &'v Operator,
+        batch: &Batch<'v>,
+        pace: &Pace,
+    ) -> Option<&'v [Operator]> {
+        let has_rows = !batch.is_current_row() && self.columns.is_some();
+        has_rows.then(|| operator.joint_plan())?.filter(|plan| {
+            pace.holds_batches()
+                || Bound::of(batch).pass(&operator.op)
+                || self.repeats_matches(plan, batch) != Some(true)
+        })
+    }
+
     pub(super) fn optional_batch(
         &mut self,
         plan: &'v [Operator],
         batch: &Batch<'v>,
+        demand: Demand,
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
         // The plan carries along the position of each row, in a slot that nothing reads.
@@ -25,8 +43,8 @@ impl<'a: 'v, 'v> Executor<'a> {
         marked
             .columns
             .push((origin, Column::Nodes((0..batch.len as u32).collect())));
-        let mut next = 0;
-        let outcome = self.produce_batches(plan, &marked, &mut |it, matches| {
+        let (mut next, first_own) = (0, marked.columns.len());
+        let outcome = self.run_steps(plan, marked, demand.holding(), &mut |it, matches| {
             let (mut outer, mut inner) = (
                 Vec::with_capacity(2 * matches.len),
                 Vec::with_capacity(2 * matches.len),
@@ -40,7 +58,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                 inner.push(at as u32);
                 next = row + 1;
             }
-            let (mut joined, own) = (batch.pick(&outer), &matches.columns[marked.columns.len()..]);
+            let (mut joined, own) = (batch.pick(&outer), &matches.columns[first_own..]);
             joined
                 .columns
                 .extend(own.iter().map(|(slot, it)| (*slot, it.pick(&inner))));
@@ -80,8 +98,8 @@ impl<'a: 'v, 'v> Executor<'a> {
         self.failed_row = origins.map(|it| it[at]);
     }
 
-    /// Whether most rows would repeat the costly match of an earlier one. Row by row, its result is kept.
-    pub(super) fn repeats_matches(&self, plan: &[Operator], batch: &Batch<'v>) -> Option<bool> {
+    /// Whether most rows would repeat the costly match of an earlier one.
+    fn repeats_matches(&self, plan: &[Operator], batch: &Batch<'v>) -> Option<bool> {
         let mut keys = vec![0; batch.len];
         for slot in &self.program.reusables.get(&plan.first()?.number)?.inputs {
             if batch.column(*slot).is_some() {

@@ -9,7 +9,8 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{Consumer, Pipeline};
+use super::Consumer;
+use super::scan::Pipeline;
 use crate::budget::Budget;
 use crate::error::Result;
 use crate::execute::Executor;
@@ -20,7 +21,7 @@ use crate::execute::table::Collecting;
 use crate::functions::Aggregator;
 use crate::options::Options;
 use crate::plan::expression::Slot;
-use crate::plan::operator::{Aggregate, Count, Operator, Scan, Sort};
+use crate::plan::operator::{Aggregate, Count, Operator, Sort};
 use crate::store::{Nodes, Piece};
 use crate::transaction::{Buffer, Graph};
 use crate::value::Value;
@@ -80,10 +81,10 @@ impl<'a: 'v, 'v> Executor<'a> {
     /// Gives a consumer all rows that the steps make of a scan.
     pub(super) fn feed_scan(
         &mut self,
-        pipeline: &Pipeline<'v, &'v Scan>,
+        pipeline: &Pipeline<'v>,
         consumer: &mut dyn Consumer<'a, 'v>,
     ) -> Result<()> {
-        let (mut candidates, operators) = (self.candidates(pipeline.start)?, pipeline.operators);
+        let (mut candidates, operators) = (self.candidates(pipeline.scan)?, pipeline.operators);
         let (work_before, bytes_before) = (self.budget.work_done(), self.budget.bytes_left());
         // The evaluator takes the first rows, until constants and the bound of a sort are known.
         let (mut size, mut scanned, mut may_share) = (

@@ -6,7 +6,7 @@ use super::{BATCH_ROWS, Batch, BatchSink, Column};
 use crate::error::Result;
 use crate::execute::paths::length_range;
 use crate::execute::{Executor, Flow, proceed};
-use crate::plan::operator::{Hop, Op, Target, VariableExpand};
+use crate::plan::operator::{Hop, Target, VariableExpand};
 use crate::store::{Expansion, NO_HANDLE, Way};
 
 /// A batch with more paths for each row that it could hold, or with longer ones, takes its rows one by one.
@@ -67,13 +67,13 @@ impl Paths {
 }
 
 impl<'a: 'v, 'v> Executor<'a> {
-    pub(super) fn variable_batch(
+    /// `None` if each row has to search by itself.
+    pub(super) fn expand_levels(
         &mut self,
-        (op, expand): (&Op, &VariableExpand),
+        expand: &VariableExpand,
         batch: &Batch<'v>,
-        size: &mut usize,
         sink: BatchSink<'_, 'a, 'v>,
-    ) -> Result<Flow> {
+    ) -> Option<Result<Flow>> {
         let (hop, (min, max)) = (&expand.hop, length_range(expand.bounds));
         let is_search = expand.is_search(self.is_read);
         let filter = &expand.filter;
@@ -82,11 +82,11 @@ impl<'a: 'v, 'v> Executor<'a> {
             && !self.is_read[hop.slot]
             && hop.distinct_from.is_empty()
             && (min <= 1 || !is_search);
-        if let Target::Bind(slot) = hop.to
-            && is_plain
-            && batch.len > 1
-            && let Some(paths) = self.paths(hop, (max, is_search), batch)?
-        {
+        let (Target::Bind(slot), true) = (hop.to, is_plain && batch.len > 1) else {
+            return None;
+        };
+        let paths = self.paths(hop, (max, is_search), batch).transpose()?;
+        Some(paths.and_then(|paths| {
             let first = paths.levels.get(min).copied().unwrap_or(usize::MAX);
             let mut order = paths.order(is_search);
             order.retain(|it| *it as usize >= first && paths.ends[*it as usize] != NO_HANDLE);
@@ -97,10 +97,8 @@ impl<'a: 'v, 'v> Executor<'a> {
                 expanded.columns.push((slot, Column::Nodes(ends.collect())));
                 proceed!(sink(self, expanded));
             }
-            return Ok(Flow::Continue);
-        }
-        let slots = Vec::from_iter(hop.filled_slots(self.is_read));
-        self.by_rows((op, &slots), batch, size, sink)
+            Ok(Flow::Continue)
+        }))
     }
 
     /// `None` if the paths are too many, or if a search meets a node twice: it would then have to leave paths out.

@@ -6,10 +6,10 @@ use std::collections::VecDeque;
 
 use engram_types::planted;
 
-use super::{BATCH_ROWS, Batch, BatchSink, Column, Consumer, positions};
+use super::gather::is_invariant;
+use super::{BATCH_ROWS, Batch, BatchSink, Column, Consumer, Demand, positions};
 use crate::error::Result;
 use crate::execute::pushdown::{Step, Worker};
-use crate::execute::table::is_same;
 use crate::execute::{Executor, Flow, proceed};
 use crate::plan::expression::Slot;
 use crate::plan::fragments::Seeds;
@@ -29,12 +29,7 @@ impl<'v> Batch<'v> {
     pub fn of_rows(values: &[Value], len: usize, slots: &[Slot]) -> Self {
         let columns = slots.iter().enumerate().filter_map(|(at, slot)| {
             let column = Vec::from_iter(values.iter().skip(at).step_by(slots.len()).cloned());
-            let is_entity = matches!(
-                column.first(),
-                Some(Value::Node(_) | Value::Relationship(_))
-            );
-            let varies = column.iter().skip(1).any(|it| !is_same(it, &column[0]));
-            (is_entity || varies).then(|| (*slot, Column::of(column)))
+            (!is_invariant(&column)).then(|| (*slot, Column::of(column)))
         });
         Self {
             len,
@@ -148,11 +143,11 @@ impl<'a: 'v, 'v> Executor<'a> {
         let reduces = fragment.shared_consumer();
         let flow = match reduces.and_then(|it| Some((it, self.step_of(it)?))) {
             Some((last, step)) if step.1.is_nested => {
-                self.produce_fetched(step, (steps, last), &batch, &mut |it, batch| {
+                self.run_fetched(step, (steps, last), batch, &mut |it, batch| {
                     it.feed_batch(batch, consumer)
                 })
             }
-            _ => self.feed_steps(steps, &batch, consumer),
+            _ => self.feed_steps(steps, batch, consumer),
         };
         flow.map(drop)
     }
@@ -187,21 +182,28 @@ impl<'a: 'v, 'v> Executor<'a> {
         Some((worker, worker.steps.get(&operator.number)?))
     }
 
-    /// As [`Self::produce_batches`] for `before` and `last`, in a worker. A sort or an aggregation only fetches.
-    pub(super) fn produce_fetched(
+    /// As [`Self::run_steps`] for `before` and `last`, in a worker. A sort or an aggregation only fetches.
+    pub(super) fn run_fetched(
         &mut self,
         (worker, step): (&Worker<'a>, &Step),
         (before, last): (&'v [Operator], &'v Operator),
-        first: &Batch<'v>,
+        first: Batch<'v>,
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
-        let (part, mut size) = (worker.part, first.len.clamp(1, BATCH_ROWS.get()));
+        let (part, pace) = (
+            worker.part,
+            &mut self.pace(Demand::HOLDING).at_least(first.len),
+        );
         let mut run = |it: &mut Self, batch: Batch<'v>| match last.op.operands().is_empty() {
-            true => it.step(last, batch, &mut size, sink),
+            true => it.step(last, batch, pace, sink),
             false => sink(it, batch),
         };
         let needs_dry_run = |batch: &Batch<'v>| match &last.op {
-            op @ (Op::Expand(..) | Op::Optional(..)) => !batch.admits(op),
+            Op::Expand(hop, _) => {
+                batch.nodes(hop.from).is_none()
+                    || matches!(hop.to, Target::Check(it) if batch.nodes(it).is_none())
+            }
+            Op::Optional(..) => last.joint_plan().is_none(),
             _ => step.is_nested,
         };
         let waits = |batch: &Batch<'v>| match (&last.op, &step.hint) {
@@ -237,26 +239,28 @@ impl<'a: 'v, 'v> Executor<'a> {
             Ok(Flow::Continue)
         };
         let (mut held, mut cells, mut bytes) = (VecDeque::new(), 0, self.budget.reserve());
-        proceed!(self.produce_batches(before, first, &mut |it, batch| {
-            if held.is_empty() && !waits(&batch) {
-                held.push_back(batch);
-                return release(it, &mut held, false);
-            }
-            let more = batch.bytes();
-            bytes.grow(more)?;
-            cells += more / size_of::<u32>();
-            // The plan of an optional match gets all rows at once, and holds them back itself.
-            let is_joined = matches!(last.op, Op::Optional(..))
-                && !needs_dry_run(&batch)
-                && (held.back_mut()).is_some_and(|it: &mut Batch<'v>| it.append(&batch));
-            held.extend((!is_joined).then_some(batch));
-            if cells >= HELD_CELLS_MAX.get() {
-                proceed!(release(it, &mut held, true));
-                cells = 0;
-                bytes.clear();
-            }
-            Ok(Flow::Continue)
-        }));
+        proceed!(
+            self.run_steps(before, first, Demand::HOLDING, &mut |it, batch| {
+                if held.is_empty() && !waits(&batch) {
+                    held.push_back(batch);
+                    return release(it, &mut held, false);
+                }
+                let more = batch.bytes();
+                bytes.grow(more)?;
+                cells += more / size_of::<u32>();
+                // The plan of an optional match gets all rows at once, and holds them back itself.
+                let is_joined = matches!(last.op, Op::Optional(..))
+                    && !needs_dry_run(&batch)
+                    && (held.back_mut()).is_some_and(|it: &mut Batch<'v>| it.append(&batch));
+                held.extend((!is_joined).then_some(batch));
+                if cells >= HELD_CELLS_MAX.get() {
+                    proceed!(release(it, &mut held, true));
+                    cells = 0;
+                    bytes.clear();
+                }
+                Ok(Flow::Continue)
+            })
+        );
         release(self, &mut held, true)
     }
 }

@@ -57,7 +57,7 @@ impl<'a> Cache<'a> {
 /// Matches, and the relationships that were visited to count them.
 #[derive(Clone, Copy, Default)]
 struct Tally {
-    /// Stays at [`i64::MAX`] once it overflows. The row form then reports the error.
+    /// Stays at [`i64::MAX`] once it overflows. Counting row by row then reports the error.
     matches: i64,
     work: u32,
 }
@@ -131,7 +131,7 @@ impl<'a> Executor<'a> {
         batch: &Batch<'_>,
         cache: &mut Cache<'a>,
     ) -> Result<Option<Vec<i64>>> {
-        if branches.iter().any(|it| it.is_listed) {
+        if self.columns.is_none() || branches.iter().any(|it| it.is_listed) {
             return Ok(None);
         }
         let mut rows = vec![Tally::known(1); batch.len];
@@ -209,7 +209,7 @@ impl<'a> Executor<'a> {
     /// Counts by following the relationships of the nodes.
     fn visit(&self, branch: &Branch, nodes: &[u32], cache: &mut Cache<'a>) -> Result<Vec<Tally>> {
         let Some(columns) = self.columns() else {
-            unreachable!("only columns give batches")
+            unreachable!("only columns count for a batch")
         };
         let (direction, types, size) = (branch.direction, &branch.types[..], BATCH_ROWS.get());
         let (mut tallies, mut held) = (vec![Tally::default(); nodes.len()], self.budget.reserve());

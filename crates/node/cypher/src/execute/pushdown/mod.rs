@@ -13,7 +13,7 @@ pub(crate) use self::worker::run_fragment;
 pub(super) use self::worker::{Step, Worker};
 use engram_types::planted;
 
-use super::batch::Consumer;
+use super::batch::{Consumer, Demand};
 use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
@@ -136,7 +136,7 @@ impl<'a> Executor<'a> {
         Rc::clone(&self.pushdown().fragments[number])
     }
 
-    /// As [`Self::produce`], for an input that ends with a fragment.
+    /// As [`Self::produce_rows`], for an input that ends with a fragment.
     pub(super) fn produce_pushed(
         &mut self,
         number: usize,
@@ -265,7 +265,8 @@ impl<'a> Executor<'a> {
         let before = Input {
             operators: &input.operators[..input.operators.len() - fragment.operators.len()],
             consumer: fragment.operators.first(),
-            ..input
+            source: input.source,
+            demand: demand_of(fragment),
         };
         let (mut rows, mut bytes) = (Table::new(self.budget, fragment.kept.len()), 0);
         let (mut rows_max, growth) = match fragment.seeds {
@@ -280,7 +281,7 @@ impl<'a> Executor<'a> {
             rows.clear();
             flow
         };
-        let outcome = self.produce(before, &mut |it| {
+        let outcome = self.produce_rows(before, &mut |it| {
             let last = rows.len().checked_sub(1).map(|at| rows.row(at));
             for (at, slot) in fragment.kept.iter().enumerate() {
                 let value = &it.row[*slot];
@@ -398,19 +399,19 @@ impl<'a> Executor<'a> {
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         self.without(number, job, &mut |it, input| match delivered {
-            0 => it.produce(input, sink),
+            0 => it.produce_rows(input, sink),
             _ => it.produce_after(input, delivered, sink),
         })
     }
 
-    /// As [`Self::produce`], without the first rows.
+    /// As [`Self::produce_rows`], without the first rows.
     fn produce_after(
         &mut self,
         input: Input<'_>,
         mut skipped: usize,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        self.produce(input, &mut |it| match skipped.checked_sub(1) {
+        self.produce_rows(input, &mut |it| match skipped.checked_sub(1) {
             Some(left) => {
                 skipped = left;
                 Ok(Flow::Continue)
@@ -432,12 +433,20 @@ impl<'a> Executor<'a> {
             operators: fragment.operators,
             source: Some((rows, &fragment.kept[..])),
             consumer: fragment.consumer,
+            demand: demand_of(&fragment),
         };
         let flow = run(self, input);
         if ended == Ended::Unsuited {
             self.pushdown().shares[number] = share;
         }
         flow
+    }
+}
+
+fn demand_of(fragment: &Fragment<'_>) -> Demand {
+    match fragment.may_stop {
+        true => Demand::FIRST,
+        false => Demand::ALL,
     }
 }
 

@@ -47,11 +47,7 @@ impl Worker<'_> {
         for operator in operators {
             let (hint, is_nested) = (self.hints.hint(operator), is_nested(operator));
             self.steps.insert(operator.number, Step { hint, is_nested });
-            if let Op::Optional(plan, _) = &operator.op
-                && plan.iter().all(|it| it.op.is_pattern_step())
-            {
-                self.add_steps(plan);
-            }
+            self.add_steps(operator.joint_plan().unwrap_or_default());
         }
     }
 }
@@ -168,7 +164,7 @@ impl<'a> Executor<'a> {
     }
 
     fn emit_counts(&mut self, worker: &Worker<'a>, count: &Count, rows: Rows<'_>) -> Result<()> {
-        let input = whole(worker.fragment);
+        let input = Input::of(worker.fragment.operators);
         let unique = self.scanned(input).and_then(|it| it.unique_slot());
         let mut state = Counting::new(self.budget, count, unique)?;
         state.sample = Some(Sample::default());
@@ -198,7 +194,7 @@ impl<'a> Executor<'a> {
                 limit: None,
             },
         };
-        let table = match self.first_rows(&own, end, whole(worker.fragment))? {
+        let table = match self.first_rows(&own, end, Input::of(worker.fragment.operators))? {
             Some(table) => table,
             None => {
                 let mut state = Sorting::new(self.budget, &own, end, None);
@@ -252,14 +248,6 @@ fn origin_in(value: &Value) -> Option<u32> {
     }
 }
 
-fn whole<'p>(fragment: &Fragment<'p>) -> Input<'p> {
-    Input {
-        operators: fragment.operators,
-        source: None,
-        consumer: None,
-    }
-}
-
 /// Makes a record of each row, and fails when the page is full.
 struct Emitting<'e> {
     part: &'e dyn Part,
@@ -279,10 +267,6 @@ impl<'a, 'v> Consumer<'a, 'v> for Emitting<'_> {
             true => Err(refusal("the page is full")),
             false => Ok(()),
         }
-    }
-
-    fn take_batch(&mut self, _: &mut Executor<'a>, _: &mut Batch<'v>) -> Result<()> {
-        Ok(())
     }
 
     fn task(&self) -> Option<Shared<'v>> {

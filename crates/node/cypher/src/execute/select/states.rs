@@ -7,6 +7,7 @@ use rustc_hash::FxHashMap;
 
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
+use crate::execute::batch::Demand;
 use crate::execute::paths::{Repetition, Trail, length_range};
 use crate::execute::table::ENTRY_BYTES;
 use crate::execute::{Executor, Flow};
@@ -197,7 +198,7 @@ impl<'p, 'a> States<'p, 'a> {
         let bytes = 2 * ENTRY_BYTES
             + size_of::<Value>() * (repeat.relationships.len() + repeat.variables.len());
         executor.row[repeat.entry] = Value::Node(key.1);
-        let _ = executor.run(&repeat.body, &mut |it| {
+        let _ = executor.run(&repeat.body, Demand::ALL, &mut |it| {
             self.held.grow(bytes)?;
             self.repetitions.extend(it.repetition(repeat, &none)?);
             Ok(Flow::Continue)

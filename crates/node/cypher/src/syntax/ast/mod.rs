@@ -53,7 +53,7 @@ pub struct Name {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Statement {
     pub mode: Mode,
-    /// `CYPHER batches=off`, with which tests compare the two forms of the operators.
+    /// `CYPHER batches=off`, with which tests get batches of one row and no columns.
     pub is_row_by_row: bool,
     /// The name after `USE`.
     pub database: Option<String>,
