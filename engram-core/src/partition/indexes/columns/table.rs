@@ -23,6 +23,8 @@ const MIXED: u8 = u8::MAX;
 /// The short values of a column that are looked for in its heap before they are added.
 const DICTIONARY_MAX: usize = 1 << 12;
 const SHORT_BYTES_MAX: usize = 64;
+/// The payloads of so many scattered rows are loaded together.
+const SCATTERED_ROWS: usize = 32;
 
 /// A column that has one in so many chunks gets the empty ones too, so that finding one takes no search.
 const DENSE_SHARE: usize = 4;
@@ -68,6 +70,25 @@ pub struct Column<'a> {
     heap: &'a [u8],
 }
 
+/// Where the payload of a row is, and how to read it.
+#[derive(Clone, Copy)]
+struct Place {
+    offset: usize,
+    least: i64,
+    width: u8,
+    kind: u8,
+}
+
+impl Place {
+    /// That of a row without a value. No row has this kind.
+    const NONE: Self = Self {
+        offset: 0,
+        least: 0,
+        width: 0,
+        kind: MIXED,
+    };
+}
+
 impl Table {
     pub fn new(extents: Array<Extent>, chunks: Array<Chunk>, bytes: Array<u8>) -> Self {
         let used = (0..)
@@ -106,21 +127,27 @@ impl<'a> Column<'a> {
             .map_or(Cell::Null, |chunk| self.cell(chunk, chunk.kind, row))
     }
 
-    /// Starts to load the payloads of scattered rows, so that their misses of the cache overlap.
+    /// Reads rows that seldom share a chunk. Each pass is short and has no branch that depends on what it loads, so
+    /// that its misses of the cache overlap.
     #[inline]
-    pub(crate) fn prefetch(&self, rows: &[u32]) {
-        let is_near = |[a, b]: &[u32; 2]| a.abs_diff(*b) < CHUNK_ROWS;
-        if rows.array_windows().take(4).all(is_near) {
-            return;
-        }
-        for row in rows {
-            let number = (row / CHUNK_ROWS).wrapping_sub(self.first);
-            if let Some(chunk) = self.chunks.get(number as usize) {
-                let rank = (chunk.present & ((1 << (row % CHUNK_ROWS)) - 1)).count_ones();
-                let offset = chunk.offset as usize + rank as usize * usize::from(chunk.width);
-                self.payloads.get(offset).inspect(|it| prefetch(*it));
+    pub(crate) fn read_scattered(&self, rows: &[u32]) -> Vec<Cell<'a>> {
+        let mut cells = Vec::with_capacity(rows.len());
+        for rows in rows.chunks(SCATTERED_ROWS) {
+            let mut places = [Place::NONE; SCATTERED_ROWS];
+            for (place, row) in places.iter_mut().zip(rows) {
+                let bit = 1 << (row % CHUNK_ROWS);
+                if let Some(chunk) = self.chunk_of(*row).filter(|it| it.present & bit != 0) {
+                    *place = self.place(chunk, chunk.kind, bit);
+                    self.payloads.get(place.offset).inspect(|it| prefetch(*it));
+                }
             }
+            cells.extend(places[..rows.len()].iter().map(|place| match place.kind {
+                kind::INTEGER => Cell::Integer(self.payload(place)),
+                MIXED => Cell::Null,
+                kind => cell(kind, self.payload(place), self.heap),
+            }));
         }
+        cells
     }
 
     /// Reads rows that are all in one chunk into cells that are null so far.
@@ -167,8 +194,8 @@ impl<'a> Column<'a> {
         if chunk.present & bit == 0 {
             return Cell::Null;
         }
-        let (kind, payload) = self.payload(chunk, kind, bit);
-        cell(kind, payload, self.heap)
+        let place = self.place(chunk, kind, bit);
+        cell(place.kind, self.payload(&place), self.heap)
     }
 
     /// Adds the cells of a chunk to its rows.
@@ -179,10 +206,11 @@ impl<'a> Column<'a> {
         let mut rest = chunk.present;
         while rest != 0 {
             let at = rest.trailing_zeros();
-            let (row, (kind, mut payload)) = (
+            let (row, place) = (
                 &mut rows[at as usize],
-                self.payload(chunk, chunk.kind, 1 << at),
+                self.place(chunk, chunk.kind, 1 << at),
             );
+            let (kind, mut payload) = (place.kind, self.payload(&place));
             if kind::is_in_heap(kind) {
                 payload = push_bytes(&mut row.heap, bytes_at(self.heap, payload));
             }
@@ -191,19 +219,29 @@ impl<'a> Column<'a> {
         }
     }
 
-    /// The kind and the payload of the row with this bit, which is present.
+    /// For the row with this bit, which is present.
     #[inline(always)]
-    fn payload(&self, chunk: &Chunk, mut kind: u8, bit: u64) -> (u8, i64) {
+    fn place(&self, chunk: &Chunk, mut kind: u8, bit: u64) -> Place {
         let rank = (chunk.present & (bit - 1)).count_ones() as usize;
         let mut offset = chunk.offset as usize;
         if kind == MIXED {
             kind = self.payloads[offset + rank];
             offset += chunk.present.count_ones() as usize;
         }
-        let word = self.payloads[offset + rank * usize::from(chunk.width)..].first_chunk();
-        let mask = !u64::MAX.unbounded_shl(u8::BITS * u32::from(chunk.width));
+        Place {
+            offset: offset + rank * usize::from(chunk.width),
+            least: chunk.least,
+            width: chunk.width,
+            kind,
+        }
+    }
+
+    #[inline(always)]
+    fn payload(&self, place: &Place) -> i64 {
+        let word = self.payloads[place.offset..].first_chunk();
+        let mask = !u64::MAX.unbounded_shl(u8::BITS * u32::from(place.width));
         let distance = word.map_or(0, |it| u64::from_le_bytes(*it)) & mask;
-        (kind, chunk.least.wrapping_add_unsigned(distance))
+        place.least.wrapping_add_unsigned(distance)
     }
 
     fn search(&self, number: u32) -> Option<&'a Chunk> {

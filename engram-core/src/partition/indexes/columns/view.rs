@@ -90,18 +90,26 @@ fn gather<'a>(
     rows: &[u32],
     key: Name,
 ) -> Vec<Cell<'a>> {
+    let correct = |cells: &mut [Cell<'a>], rows: &[u32]| {
+        for (cell, row) in cells.iter_mut().zip(rows) {
+            if let Some(changed) = changed.get(*row) {
+                *cell = changed.get(key);
+            }
+        }
+    };
+    let is_near = |[a, b]: &[u32; 2]| a.abs_diff(*b) < CHUNK_ROWS;
+    if !rows.array_windows().take(4).all(is_near) {
+        let mut cells = column.read_scattered(rows);
+        correct(&mut cells, rows);
+        return cells;
+    }
     let (mut cells, mut start) = (vec![Cell::Null; rows.len()], 0);
-    column.prefetch(rows);
     for run in rows.chunk_by(|a, b| a / CHUNK_ROWS == b / CHUNK_ROWS) {
         let cells = &mut cells[start..];
         start += run.len();
         column.read_chunk(run, cells);
         if changed.has_any_near(run[0]) {
-            for (cell, row) in cells.iter_mut().zip(run) {
-                if let Some(changed) = changed.get(*row) {
-                    *cell = changed.get(key);
-                }
-            }
+            correct(cells, run);
         }
     }
     cells
@@ -432,6 +440,24 @@ impl ColumnView {
     #[inline(always)]
     pub fn other_end(&self, edge: u32, heading: Heading) -> u32 {
         self.version.other_end(edge, heading)
+    }
+
+    /// Appends the [`Self::other_end`] of each edge.
+    fn other_ends(&self, edges: &[u32], heading: Heading, ends: &mut Vec<u32>) {
+        let stored = &self.version.base.ends[usize::from(heading == Heading::Out)][..];
+        let start = ends.len();
+        // Without a branch, the misses of the cache overlap.
+        let last = stored.len().saturating_sub(1);
+        ends.extend(
+            edges
+                .iter()
+                .map(|it| *stored.get(last.min(*it as usize)).unwrap_or(&0)),
+        );
+        if edges.iter().fold(0, |most, it| most.max(*it)) as usize >= stored.len() {
+            for (end, edge) in ends[start..].iter_mut().zip(edges) {
+                *end = self.other_end(*edge, heading);
+            }
+        }
     }
 
     #[inline]

@@ -102,8 +102,7 @@ impl JoinedColumns {
     ) -> usize {
         if let ([heading], [only]) = (headings, &self.parts[..]) {
             next = only.expand((nodes, next), (*heading, types), enough, [origins, edges]);
-            let new = edges[ends.len()..].iter();
-            ends.extend(new.map(|it| only.other_end(*it, *heading)));
+            only.other_ends(&edges[ends.len()..], *heading, ends);
             return next;
         }
         let (whole, first) = (self.whole((headings, types), 0), (next, edges.len()));

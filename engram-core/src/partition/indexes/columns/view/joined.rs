@@ -221,7 +221,7 @@ impl JoinedColumns {
         let (start, heading) = (edges.len(), from.1);
         if let [view] = &self.parts[..] {
             view.edges(from, types, edges);
-            return ends.extend(edges[start..].iter().map(|it| view.other_end(*it, heading)));
+            return view.other_ends(&edges[start..], heading, ends);
         }
         let mut runs = 0;
         for (part, vertex) in self.holders(from) {
