@@ -669,6 +669,22 @@ async fn a_merge_that_hashes_its_label_sees_the_rows_before_it() {
     node.close().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_optional_match_from_the_same_node_in_all_rows_runs_once() {
+    let node = Node::open().await;
+    let space = node.create("s").await;
+    let star = "CREATE (h:Hub {id: 1}) WITH h UNWIND range(1, 200) AS n
+                CREATE (h)-[:HAS]->(:Item), (h)-[:R]->()-[:R]->({k: n})";
+    space.run(star).await;
+    let text = "PROFILE MATCH (h:Hub {id: 1})-[:HAS]->(x)
+                OPTIONAL MATCH (h)-[:R*1..3]->(m) WHERE m.k % 200 = 0 RETURN x, m.k";
+    let answer = space.run(text).await;
+    let work: u64 = answer.plan.iter().filter_map(|it| it.rows).sum();
+    assert_eq!(answer.rows.len(), 200);
+    assert!(work < 4_000, "{:?}", answer.plan);
+    node.close().await;
+}
+
 #[test]
 fn a_short_command_saves_the_columns_that_it_has_asked_for() {
     let shell = crate::shell::Shell::offline();

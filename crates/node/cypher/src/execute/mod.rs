@@ -325,7 +325,7 @@ impl<'a> Executor<'a> {
             let _ = self.run_stage(&input, &mut |it| table.save(&it.row, slots))?;
             self.count_rows(operator, table.len());
             self.vacate(Some(operator))?;
-            (source, start) = (Some((table, slots)), at + 1);
+            (source, start) = (Some((table, &slots[..])), at + 1);
         }
         Ok((source, &plan[start..]))
     }

@@ -273,12 +273,17 @@ impl<'a> GraphColumns<'_, 'a> {
     }
 
     pub fn degree_bounds(self, nodes: &[u32], way: Way<'_>) -> Vec<u32> {
-        self.with_created(
-            nodes,
-            way,
-            self.stored
-                .degree_bounds(&self.graph.buffer.nodes.for_store(nodes), way),
-        )
+        let (buffer, adjacency) = (&self.graph.buffer, &self.graph.buffer.adjacency);
+        let mut bounds = (self.stored).degree_bounds(&buffer.nodes.for_store(nodes), way);
+        if may_have(nodes, adjacency.keys().map(|it| it.0)) {
+            // Testing the type of each created relationship would take a pass over a hub for each of its rows.
+            for (bound, node) in bounds.iter_mut().zip(nodes) {
+                *bound += adjacency
+                    .get(&NodeId(widen(*node)))
+                    .map_or(0, |it| it.len() as u32);
+            }
+        }
+        bounds
     }
 
     pub fn count_relationships(self, types: &[Token], labels: &[Token]) -> Option<u64> {

@@ -1,6 +1,7 @@
 //! Follows one relationship from each row of a batch.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use super::{BATCH_ROWS, Batch, BatchSink, Column, Pace, picked, positions};
 use crate::error::Result;
@@ -9,7 +10,7 @@ use crate::execute::{Executor, Flow, proceed};
 use crate::plan::operator::{Hop, Scan, Target};
 use crate::store::{Expansion, NO_HANDLE, Way};
 use crate::transaction::widen;
-use crate::value::RelationshipId;
+use crate::value::{NodeId, RelationshipId, Value};
 
 /// What an expansion holds for each relationship, with the store's own list.
 const NEIGHBOR_BYTES: usize = 24;
@@ -60,15 +61,35 @@ impl<'a: 'v, 'v> Executor<'a> {
                 start = rows.end;
                 pace.grow();
                 self.budget.work(rows.len())?;
-                proceed!(self.emit(
-                    batch.expanded((hop, self.is_read), &found, rows),
-                    pace,
-                    sink
-                ));
+                proceed!(self.pass_on((hop, batch), (&found, rows), pace, sink));
             }
         }
         self.spare_expansions.push(found);
         (outcome.inspect_err(|_| self.note_failure(batch, next))).map(|()| Flow::Continue)
+    }
+
+    /// Passes on a row for each of these relationships that its origin has not used yet.
+    #[inline]
+    fn pass_on(
+        &mut self,
+        (hop, batch): (&Hop, &Batch<'v>),
+        (found, rows): (&Expansion, Range<usize>),
+        pace: &Pace,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        if !batch.is_current_row() || !pace.is_few(rows.len()) {
+            return self.emit(batch.expanded((hop, self.is_read), found, rows), pace, sink);
+        }
+        // A subquery would allocate columns for each of its runs.
+        for at in rows {
+            self.row[hop.slot] =
+                Value::Relationship(RelationshipId(widen(found.relationships[at])));
+            if let Target::Bind(slot) = hop.to {
+                self.row[slot] = Value::Node(NodeId(widen(found.nodes[at])));
+            }
+            proceed!(sink(self, Batch::current()));
+        }
+        Ok(Flow::Continue)
     }
 
     /// `None` if each row has to ask the store.
@@ -164,7 +185,7 @@ impl Batch<'_> {
         &self,
         (hop, is_read): (&Hop, &[bool]),
         found: &Expansion,
-        rows: std::ops::Range<usize>,
+        rows: Range<usize>,
     ) -> Self {
         let [origins, relationships, nodes] =
             [&found.origins, &found.relationships, &found.nodes].map(|it| &it[rows.clone()]);

@@ -20,9 +20,14 @@ struct Yielded {
 }
 
 impl Yielded {
+    #[inline]
     fn push(&mut self, at: usize, row: &[Value], slots: &[Slot]) {
+        if self.rows.is_empty() {
+            // The batch before this one is the best guess.
+            let rows = self.rows.capacity();
+            (self.values).resize_with(slots.len(), || Vec::with_capacity(rows));
+        }
         self.rows.push(at as u32);
-        self.values.resize_with(slots.len(), Vec::new);
         for (column, slot) in self.values.iter_mut().zip(slots) {
             // A large value that all rows share must not end each batch at its first row.
             if column.last().is_some_and(|it| !is_same(it, &row[*slot])) {

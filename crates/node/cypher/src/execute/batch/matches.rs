@@ -150,18 +150,25 @@ impl<'a: 'v, 'v> Executor<'a> {
         };
         let others = match hop.to {
             Target::Bind(_) => None,
-            Target::Check(slot) => Some(batch.nodes(slot)?),
+            Target::Check(slot) => Some(batch.handles(slot, &self.row)?),
         };
         let way = Way {
             direction: hop.direction,
             types: &hop.types,
         };
-        let (nodes, mut found, mut next) = (batch.nodes(hop.from)?, Expansion::default(), 0);
+        let (nodes, mut found, mut next) =
+            (batch.handles(hop.from, &self.row)?, Expansion::default(), 0);
         while next < batch.len {
             found.truncate(0);
             next = self
                 .columns()?
-                .expand((nodes, others), next, way, BATCH_ROWS.get(), &mut found)
+                .expand(
+                    (&nodes, others.as_deref()),
+                    next,
+                    way,
+                    BATCH_ROWS.get(),
+                    &mut found,
+                )
                 .ok()?;
             let visited = found.nodes.len();
             self.budget.note_work(visited);
@@ -212,7 +219,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                     .collect(),
             );
         };
-        let (nodes, mut flags) = (batch.nodes(hop.from)?, vec![true; batch.len]);
+        let (nodes, mut flags) = (batch.handles(hop.from, &self.row)?, vec![true; batch.len]);
         self.flag_rows(before, batch, &mut flags)?;
         let starts = flags.iter().filter(|it| **it).count();
         let nodes = Vec::from_iter(
@@ -240,7 +247,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             }
             Target::Bind(_) => self.count_passing((&nodes, None), way, test),
             Target::Check(slot) => {
-                self.count_passing((&nodes, Some(batch.nodes(slot)?)), way, test)
+                self.count_passing((&nodes, Some(&batch.handles(slot, &self.row)?)), way, test)
             }
         }?;
         if self.row_counts.is_some() {

@@ -100,11 +100,12 @@ impl<'v> Column<'v> {
             Self::Nodes(nodes)
         } else if let Some(relationships) = handles(false) {
             Self::Relationships(relationships)
-        } else if let Some(cells) = values
-            .iter()
-            .map(Value::owned_cell)
-            .collect::<Option<Vec<_>>>()
-        {
+        } else if values.iter().all(|it| it.owned_cell().is_some()) {
+            let cells = Vec::from_iter(
+                values
+                    .iter()
+                    .map(|it| it.owned_cell().unwrap_or(Cell::Null)),
+            );
             Self::Cells(cells)
         } else {
             let rows = (0..values.len() as u32).collect();
@@ -188,7 +189,7 @@ impl<'v> Batch<'v> {
     }
 
     /// The slot's node in each row, however it is held. `None` if a row has something else than a node or null.
-    fn handles(&self, slot: Slot, row: &[Value]) -> Option<Cow<'_, [u32]>> {
+    pub fn handles(&self, slot: Slot, row: &[Value]) -> Option<Cow<'_, [u32]>> {
         let handle = |cell: Cell<'_>| match cell {
             Cell::Node(it) => Some(narrow(it)),
             Cell::Null => Some(NO_HANDLE),

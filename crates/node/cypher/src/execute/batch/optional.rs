@@ -7,7 +7,7 @@ use super::safety::Bound;
 use super::{Batch, BatchSink, Column, Demand, Pace};
 use crate::error::Result;
 use crate::execute::table::key_hash_step;
-use crate::execute::{Executor, Flow, proceed};
+use crate::execute::{Executor, Flow, Input, proceed};
 use crate::plan::operator::{Op, Operator};
 use crate::store::{NO_HANDLE, Way};
 
@@ -44,6 +44,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             .columns
             .push((origin, Column::Nodes((0..batch.len as u32).collect())));
         let (mut next, first_own) = (0, marked.columns.len());
+        self.enter_stage(&Input::of(plan))?;
         let outcome = self.run_steps(plan, marked, demand.holding(), &mut |it, matches| {
             let (mut outer, mut inner) = (
                 Vec::with_capacity(2 * matches.len),
@@ -64,6 +65,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                 .extend(own.iter().map(|(slot, it)| (*slot, it.pick(&inner))));
             sink(it, joined)
         });
+        self.running_operators -= plan.len();
         // The rows without a match that precede a failed one come before its error.
         let end = match (&outcome, self.failed_row.take()) {
             (Ok(Flow::Continue), _) => batch.len as u32,
@@ -115,8 +117,10 @@ impl<'a: 'v, 'v> Executor<'a> {
         })?;
         let (direction, types) = (hop.direction, &hop.types[..]);
         let is_costly = || {
-            let degrees =
-                (self.columns()?).degree_bounds(batch.nodes(hop.from)?, Way { direction, types });
+            let degrees = (self.columns()?).degree_bounds(
+                &batch.handles(hop.from, &self.row)?,
+                Way { direction, types },
+            );
             let edges: usize = degrees.iter().map(|it| *it as usize).sum();
             let hops = plan.iter().filter(|it| !matches!(it.op, Op::Filter(_)));
             let goes_on = hops.count() > 1 || plan.iter().any(|it| !it.subqueries.is_empty());

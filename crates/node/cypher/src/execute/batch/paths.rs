@@ -108,7 +108,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         (max, is_search): (usize, bool),
         batch: &Batch<'v>,
     ) -> Result<Option<Paths>> {
-        let Some((columns, starts)) = self.columns().zip(batch.nodes(hop.from)) else {
+        let Some((columns, starts)) = self.columns().zip(batch.handles(hop.from, &self.row)) else {
             return Ok(None);
         };
         let empty = |row| Step {

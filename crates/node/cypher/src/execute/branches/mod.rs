@@ -136,7 +136,10 @@ impl<'a> Executor<'a> {
         }
         let mut rows = vec![Tally::known(1); batch.len];
         for branch in branches {
-            let Some(nodes) = batch.nodes(branch.from).map(|it| matched(it, &rows)) else {
+            let Some(nodes) = batch
+                .handles(branch.from, &self.row)
+                .map(|it| matched(&it, &rows))
+            else {
                 return Ok(None);
             };
             let mut tallies = self.tallies(branch, &nodes, unique == Some(branch.from), cache)?;
